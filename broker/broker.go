@@ -26,8 +26,8 @@ import (
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/wal"
-	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // Broker is a running broker. Start creates it, and Shutdown must be called to release its resources.

@@ -20,8 +20,8 @@ import (
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/base/tuning"
 	"felix.dev/felix/internal/transport/network"
-	"felix.dev/felix/internal/tuning"
 )
 
 // Duration is a time.Duration that is encoded as text, such as "30s".

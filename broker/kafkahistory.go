@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/base/capability"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (

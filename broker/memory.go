@@ -8,8 +8,8 @@ import (
 
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/metrics"
-	"felix.dev/felix/internal/kernelmem"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/kernelmem"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (

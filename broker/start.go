@@ -27,7 +27,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wal"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 // Start starts a broker, which serves until Shutdown. ctx applies only to the start-up. If

@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/cleaner"
 	"felix.dev/felix/broker/internal/ops/adminapi"
-	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (

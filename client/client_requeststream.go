@@ -10,7 +10,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/framebuf"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/transport/multiplex"
 )
 

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"felix.dev/felix/internal/reload"
+	"felix.dev/felix/internal/base/reload"
 )
 
 // alpn is the ALPN protocol ID that the client offers in the TLS handshake.

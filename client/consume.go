@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // ConsumeConfig configures Consume. The zero value handles one record at a time and follows the group's policy.

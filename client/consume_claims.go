@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/rules/grouppolicy"
-	"felix.dev/felix/internal/sleep"
 )
 
 // maintainLoop calls maintain periodically until done is closed.

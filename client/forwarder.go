@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // Forward is for relays only. It is a batch received from another publisher, which a [Forwarder] sends unchanged.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // All batches of a publisher are built for the same shard count. When that count is outdated, the publisher reroutes:

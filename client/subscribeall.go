@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/rules/shardplan"
-	"felix.dev/felix/internal/sleep"
 )
 
 // ErrEndReached follows the last event of a subscription with StreamConfig.ToEnd.

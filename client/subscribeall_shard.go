@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/rules/shardplan"
-	"felix.dev/felix/internal/sleep"
 )
 
 // shardReader reads one batch of a shard ahead for a StreamSubscription.

@@ -3,7 +3,7 @@ package client
 import (
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // brokerProbe looks for a better broker than the one that serves an attachment.

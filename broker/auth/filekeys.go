@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/reload"
+	"felix.dev/felix/internal/base/reload"
 )
 
 // FileKeysConfig configures FileKeys.

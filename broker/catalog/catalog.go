@@ -13,7 +13,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // DefaultMaxStreams is the default limit on the number of streams in a catalog.

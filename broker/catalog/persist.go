@@ -9,7 +9,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 // journalThreshold is the minimum number of streams and tombstones for which the file has a journal. A smaller catalog

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/base/wallclock"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // exchangeReports sends this broker's status report to a peer and records the peer's report from the response. Clocks

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/notify"
 	"felix.dev/felix/broker/quorum"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // Cluster manages this broker's membership of its cluster. It is safe for concurrent use.

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/quorum"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // waitLogInterval is how often a starting broker logs the reason why it is waiting.

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/internal/base/notify"
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/placement"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // staleIntervals is the number of status exchange intervals after which a measurement is no longer reported.

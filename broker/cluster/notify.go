@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // wakeup wakes one goroutine. Signals are coalesced, and remain pending until received.

@@ -8,8 +8,8 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/placement"
-	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // placementController reconciles placement and leadership while this broker leads the metadata group. Otherwise it

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // register records this broker's instance and addresses in the catalog. It retries through all known peers

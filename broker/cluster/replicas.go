@@ -12,7 +12,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/quorum"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 // maxRetryDelay limits the backoff after repeated failures to reconcile replicas.

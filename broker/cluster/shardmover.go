@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // maxConcurrentCopies limits the shards that this broker copies at a time. Further moves wait.

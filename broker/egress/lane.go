@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/transport/prefetch"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"k8s.io/client-go/rest"
 
-	"felix.dev/felix/internal/reload"
+	"felix.dev/felix/internal/base/reload"
 	"felix.dev/felix/internal/usertext"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer/pki"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // acceptPause is the delay after a failed Accept, which gives file descriptors time to be released.

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // corkedConn is a TLS connection that sends the TLS records of a large write in few system calls.

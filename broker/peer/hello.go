@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 )
 
 // A hello and its response start with the magic string and a version. See docs/internals/formats/peer.md.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/bufpool"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 	"felix.dev/felix/internal/transport/network"
 	"felix.dev/felix/internal/transport/rawio"
 )

@@ -2,7 +2,7 @@ package pglog
 
 import (
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // Configure applies Shard, MaxBytes and MaxAge of cfg without interrupting publishers or

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"felix.dev/felix/internal/reload"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/reload"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // database is the connection pool, health state and page cache that all streams with one DSN file share.

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"felix.dev/felix/internal/reload"
+	"felix.dev/felix/internal/base/reload"
 	"felix.dev/felix/internal/usertext"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/format/shardstate"
-	"felix.dev/felix/internal/sleep"
 )
 
 // stateSchemaVersion is the first schema version that stores shard state.

@@ -6,7 +6,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // runTailer is the goroutine that copies new records from the database to the shard. It opens the stream, retrying

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/internal/base/lineage"
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 )
 
 // historyProtocol is the version of the protocol with which servers compare log histories. A dialer offers the version

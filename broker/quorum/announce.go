@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // announceDelay is how long a leader waits for new entries to carry the commit index before sending it separately.

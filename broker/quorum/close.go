@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 )
 
 var errMalformedFrame = errors.New("quorum: malformed frame")

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"time"
 
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 // holdDuration is how long a follower's snapshot install blocks compaction after the follower last reported progress.

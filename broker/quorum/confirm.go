@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 )
 
 // confirmations batches ConfirmLeader calls into rounds. A round sends one heartbeat to every voter and waits for a

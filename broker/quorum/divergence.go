@@ -9,7 +9,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/lineage"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // FileState returns a NodeConfig.State that stores the values in an atomically replaced JSON file on fsys. It is meant

@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // frameKind is the type of a frame. The values must not change, because brokers of different releases exchange

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 // Group is this server's replica of one group. It is safe for concurrent use.

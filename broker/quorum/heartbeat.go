@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 )
 
 // maxHeartbeats limits the groups in one received heartbeat frame. A frame with too many closes the connection.

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/broker/vfs/faultfs"
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 	"felix.dev/felix/internal/testkit"
 )
 

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/codec"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // heartbeatBatcher sends one follower the heartbeats of all groups that this server leads, in one frame per node tick.

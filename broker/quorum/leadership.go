@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // leadership reports leadership changes to GroupConfig.OnLeader. It follows raft's notifications, except that a stuck

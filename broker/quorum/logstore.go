@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/broker/wal"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // entryStore is the part of wal.Entries that a group uses.

@@ -14,7 +14,7 @@ import (
 
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // Node runs this broker's replicas of all groups. It is safe for concurrent use.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // pipelineDepth limits the sent AppendEntries requests that are queued for one follower's responses; further sends

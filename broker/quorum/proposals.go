@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/broker/wal"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (

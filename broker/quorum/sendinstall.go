@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // installProgressTimeout is how long a leader waits for a follower's next progress frame before it fails the install.

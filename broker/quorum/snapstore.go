@@ -13,7 +13,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/lineage"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // snapStore is a group's raft.SnapshotStore. It retains only the newest snapshot, in one file. A snapshot from the

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // StateStore durably stores a group's term, vote and a few other small values.

@@ -3,8 +3,8 @@ package quorum
 import (
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/logvalue"
-	"felix.dev/felix/internal/rafttrace"
+	"felix.dev/felix/internal/base/logvalue"
+	"felix.dev/felix/internal/base/rafttrace"
 )
 
 // trace reports a group's event to the simulation that runs this node, if there is one.

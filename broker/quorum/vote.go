@@ -5,8 +5,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"felix.dev/felix/internal/codec"
-	"felix.dev/felix/internal/rafttrace"
+	"felix.dev/felix/internal/base/codec"
+	"felix.dev/felix/internal/base/rafttrace"
 )
 
 // ballot is the response to a vote or pre-vote request.

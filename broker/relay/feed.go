@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // Backoff limits for resubscribing after the upstream client has given up its own retries.

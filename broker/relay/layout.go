@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/rules/shardplan"
-	"felix.dev/felix/internal/sleep"
 )
 
 // Limits of the delay between refreshes of a layout that is known to be outdated.

@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/format/statelog"
 )

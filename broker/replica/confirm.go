@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 var _ stream.LeaderConfirmer = (*shard)(nil)

@@ -17,8 +17,8 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/iolock"
 	"felix.dev/felix/internal/format/statelog"
-	"felix.dev/felix/internal/iolock"
 )
 
 const waitTimeout = 2 * time.Minute

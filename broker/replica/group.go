@@ -10,7 +10,7 @@ import (
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // Group is this broker's replica of one Raft group's shards. It is both the state machine and the proposer,

@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // leadershipState stores the latest leadership notification for leadershipLoop.

@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // redirectGradually redirects a former leader's subscribers in batches, and leaves the last batch to the caller. The

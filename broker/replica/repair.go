@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/format/inventory"
 )
 

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 // maxConcurrentLogs is how many logs Recover opens, or a snapshot syncs, at a time.

@@ -9,9 +9,9 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/iolock"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/iolock"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 type shard struct {

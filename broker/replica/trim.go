@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // maxTrims is the number of shards that one trim entry can list. Further shards go into another entry.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"math"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // UnknownEnd is the result of Seal for a shard that has deferred entries, whose offsets this replica does not know.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/metrics"
-	"felix.dev/felix/internal/iolock"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/iolock"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // Forwarder sends publishes to the brokers that own their shards. It is safe for concurrent use.

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/base/batchzip"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // maxTargets is the number of shards at which a connection clears incomingConn.shards, to limit its memory.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // link carries publishes to one owner. It connects on demand and disconnects when it has been idle.

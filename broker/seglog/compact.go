@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"felix.dev/felix/broker/internal/base/timeindex"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // prefillState coordinates the appender with the maintainer, which preallocates the active segment. The

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 var zeroBlock [4096]byte // zeros that isZero compares against; never modified

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // workerLinger is the flusher goroutine's minimum lifetime, so that a busy log does not start a goroutine per append.

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"time"
 
-	"felix.dev/felix/internal/reload"
+	"felix.dev/felix/internal/base/reload"
 )
 
 // reloadEvery is the minimum time between two checks of a certificate or CA file for changes.

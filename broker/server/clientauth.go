@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/peer/pki"
-	"felix.dev/felix/internal/reload"
+	"felix.dev/felix/internal/base/reload"
 )
 
 // ClientAuth is the policy for client certificates. It only restricts connections; permissions still come from tokens.

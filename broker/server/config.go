@@ -22,10 +22,10 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/tuning"
 	"felix.dev/felix/internal/rules/grouppolicy"
 	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/transport/network"
-	"felix.dev/felix/internal/tuning"
 )
 
 // Config configures a Server. A limit or timeout of zero selects its default, except in TenantLimits.

@@ -14,7 +14,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/metrics"
-	"felix.dev/felix/internal/kernelmem"
+	"felix.dev/felix/internal/base/kernelmem"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
 )

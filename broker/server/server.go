@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/internal/protocol/native"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 	"felix.dev/felix/internal/transport"
 )
 

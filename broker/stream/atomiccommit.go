@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 	"felix.dev/felix/internal/format/shardstate"
 )
 

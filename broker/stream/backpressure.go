@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // blockedRetryAfter is the retry delay of a publish that was rejected because a subscriber blocked it.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/base/iolock"
 	"felix.dev/felix/internal/format/shardstate"
-	"felix.dev/felix/internal/iolock"
 )
 
 // durableShard stores records in a local log, and commits a write group when the log reports it committed.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // A shard checks retention when its oldest record is due to expire, but waits at least minRetentionWait and at most

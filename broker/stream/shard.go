@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // Shard is one ordered log of a stream, with its subscriptions. Its methods are safe for concurrent use unless noted.

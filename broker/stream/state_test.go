@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/testkit"
 )

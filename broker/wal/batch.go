@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/internal/base/memory"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // maxRetainedBuf is the largest buffer capacity that is reused for the next batch. A larger buffer is freed.

@@ -1,6 +1,6 @@
 package wal
 
-import "felix.dev/felix/internal/sleep"
+import "felix.dev/felix/internal/base/sleep"
 
 // Carry rewrites the journal's unreleased records at the end of the write-ahead log, so that they no longer pin old
 // files. Use it when the segment log that owns the journal is corrupt or not open, and so cannot release the records.

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // dropRetryDelay is how long the cleaner waits before it tries again to drop a file.

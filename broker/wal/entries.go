@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/base/memory"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // Entry is an element of an entry store.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // Journal stores the records of another log until that log has synced them in its own files. One goroutine at a time

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/iolock"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/iolock"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // Log is an open write-ahead log. It is safe for concurrent use.

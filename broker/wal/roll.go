@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // spareFile is a dropped file that a roll can recycle. Its blocks are already allocated, so overwriting them

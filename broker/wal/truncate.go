@@ -1,6 +1,6 @@
 package wal
 
-import "felix.dev/felix/internal/sleep"
+import "felix.dev/felix/internal/base/sleep"
 
 // TruncateFrom durably removes the entries whose index is at least the given index.
 func (e *Entries) TruncateFrom(index uint64) error {

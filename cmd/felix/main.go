@@ -3,7 +3,7 @@ package main
 import (
 	"os"
 
-	"felix.dev/felix/internal/buildinfo"
+	"felix.dev/felix/internal/base/buildinfo"
 	"felix.dev/felix/internal/cli/felix"
 )
 

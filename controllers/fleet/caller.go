@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // clusterClient implements Cluster by calling the pods of one Target.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 )
 
 const (

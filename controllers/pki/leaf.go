@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 )
 
 func issueLeaf(ca *authority, l Leaf, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {

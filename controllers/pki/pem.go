@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 )
 
 // parsePair parses a certificate and its private key, and checks that they match.

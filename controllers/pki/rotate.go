@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 )
 
 // reportTimeout is how long a rotation phase waits for running brokers that do not report their certificates, such as

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 	"felix.dev/felix/internal/testkit"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 )
 
 // Data keys of the CA's Secret.

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 )
 
 // rotationPollInterval is the delay between steps during a rotation, because brokers' reports trigger no watch event.

@@ -9,9 +9,9 @@ import (
 
 // leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
 var leafPackages = []string{
-	"internal/certs", "internal/codec", "internal/flagparse", "internal/fragmentation", "internal/format/groupformat", "internal/rules/grouppolicy", "internal/iolock",
-	"internal/kernelmem", "internal/logvalue", "internal/format/mirrorstatus", "internal/rules/oidcrule", "internal/parse", "internal/transport/prefetch", "internal/rafttrace",
-	"internal/rules/offsetgap", "internal/reload", "internal/sleep", "internal/transport/sockerr", "internal/term", "internal/usertext", "internal/yamlfile",
+	"internal/base/certs", "internal/base/codec", "internal/flagparse", "internal/base/fragmentation", "internal/format/groupformat", "internal/rules/grouppolicy", "internal/base/iolock",
+	"internal/base/kernelmem", "internal/base/logvalue", "internal/format/mirrorstatus", "internal/rules/oidcrule", "internal/parse", "internal/transport/prefetch", "internal/base/rafttrace",
+	"internal/rules/offsetgap", "internal/base/reload", "internal/base/sleep", "internal/transport/sockerr", "internal/term", "internal/usertext", "internal/yamlfile",
 }
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.
@@ -27,7 +27,7 @@ var allowedPackages = map[string][]string{
 	"broker/metrics":      {},
 	// The felix command uses brokers only through package broker, the admin client and the Go client. It also reads
 	// logs and generates keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/transport/freeport", "internal/format/logpage", "internal/rules/shardplan", "internal/format/shardstate", "internal/format/statelog", "internal/format/inventory", "broker/wal", "internal/buildinfo", "internal/cli/steering", "internal/transport"},
+	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/transport/freeport", "internal/format/logpage", "internal/rules/shardplan", "internal/format/shardstate", "internal/format/statelog", "internal/format/inventory", "broker/wal", "internal/base/buildinfo", "internal/cli/steering", "internal/transport"},
 	"broker/placement": {"broker/catalog"},
 
 	"felixtest": {"broker", "broker/admin", "broker/auth", "broker/vfs", "client"},
@@ -44,7 +44,7 @@ var allowedPackages = map[string][]string{
 	"controllers":           append([]string{"controllers/felixbroker", "controllers/felixstream"}, controllerImports...),
 	"cmd/felix-operator":    {"api/v1alpha1", "controllers"},
 	// The plugin uses the operator's object names, CA and volume checks, and the public clients. It embeds felix pub and sub.
-	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "controllers/pki", "controllers/plan", "internal/buildinfo", "internal/cli/steering"},
+	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "controllers/pki", "controllers/plan", "internal/base/buildinfo", "internal/cli/steering"},
 }
 
 // controllerImports lists the packages that a controller may import.

@@ -42,7 +42,7 @@ func TestLayerViolations(t *testing.T) {
 		{name: "tests and tools are free", from: "test/chaos", imports: []string{module + "/broker/server", "testing"}},
 		{name: "somebody else's module", from: "client", imports: []string{"github.com/quic-go/quic-go"}},
 		{name: "test kit is exempt", from: "internal/testkit/simcluster", imports: []string{module + "/broker", "testing"}},
-		{name: "leaf imports a leaf", from: "internal/reload", imports: []string{"io", module + "/internal/iolock"}},
+		{name: "leaf imports a leaf", from: "internal/base/reload", imports: []string{"io", module + "/internal/base/iolock"}},
 		{
 			name: "leaf imports a layer", from: "internal/parse", imports: []string{module + "/broker/wire", "testing"},
 			want: []string{

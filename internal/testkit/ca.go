@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 )
 
 // CA is a certificate authority for one test.

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 	"felix.dev/felix/internal/transport/framezip"
 )
 

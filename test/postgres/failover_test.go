@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/testkit"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs/faultfs"
-	"felix.dev/felix/internal/rafttrace"
+	"felix.dev/felix/internal/base/rafttrace"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/simnet"
 )

@@ -16,9 +16,9 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs/faultfs"
+	"felix.dev/felix/internal/base/tuning"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
-	"felix.dev/felix/internal/tuning"
 )
 
 // fixedSeeds is the number of seeds that run unless SIM_SEEDS is set.

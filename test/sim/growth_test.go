@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/rafttrace"
+	"felix.dev/felix/internal/base/rafttrace"
 	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"

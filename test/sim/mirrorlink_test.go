@@ -15,7 +15,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/cmd/felix/backuptest"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"felix.dev/felix/internal/rafttrace"
+	"felix.dev/felix/internal/base/rafttrace"
 )
 
 // raftModel checks Raft's invariants against the replicas' events. It sees a violation when it happens, without the

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"felix.dev/felix/internal/rafttrace"
+	"felix.dev/felix/internal/base/rafttrace"
 )
 
 // raftWatch passes the events of all brokers to a raftModel, and lets the test's goroutine wait for one.

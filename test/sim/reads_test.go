@@ -10,7 +10,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/rafttrace"
+	"felix.dev/felix/internal/base/rafttrace"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )

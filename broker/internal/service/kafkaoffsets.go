@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/broker/internal/state/kafkagroups"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 // shardFanOut limits the concurrent requests of an operation on many shards.

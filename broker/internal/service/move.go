@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // SubscriberConns returns the number of client connections that have subscriptions.

@@ -7,8 +7,8 @@ import (
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/rules/shardplan"
-	"felix.dev/felix/internal/sleep"
 )
 
 // advisoryWait is how long a publish waits for the catalog to store advisory facts, and the pause between later attempts.

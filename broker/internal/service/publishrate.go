@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // byteRate is a token bucket that can go into debt. Unlike rate.Limiter, it admits a batch larger than the burst and

@@ -2,7 +2,7 @@ package service
 
 import (
 	"felix.dev/felix/broker/internal/base/memory"
-	"felix.dev/felix/internal/kernelmem"
+	"felix.dev/felix/internal/base/kernelmem"
 	"felix.dev/felix/internal/transport/rawio"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 )
 
 const (

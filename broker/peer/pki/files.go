@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"felix.dev/felix/internal/reload"
+	"felix.dev/felix/internal/base/reload"
 )
 
 // Paths names the certificate files of a broker.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"slices"
 
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 	"felix.dev/felix/internal/usertext"
 )
 

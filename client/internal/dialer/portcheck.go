@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/transport/network"
 )
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 	"felix.dev/felix/internal/transport"
 )
 

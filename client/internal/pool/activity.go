@@ -10,7 +10,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"felix.dev/felix/controllers/fleet"
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 )
 
 // Identity returns credentials that pass Target.Validate but that no real broker accepts. They are generated once per

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/cli/devcluster"
-	"felix.dev/felix/internal/sleep"
 )
 
 // Each round of the add-shards scenario grows a new stream from one shard to grownShards, which moves movedKey.

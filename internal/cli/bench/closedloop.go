@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // ackCounts counts the responses that a closed-loop publisher has received.

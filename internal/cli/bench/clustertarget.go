@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/cli/devcluster"
-	"felix.dev/felix/internal/sleep"
 )
 
 // cluster is a target with one child process per broker. It is not safe for concurrent use.

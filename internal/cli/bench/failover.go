@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/cli/devcluster"
-	"felix.dev/felix/internal/sleep"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // idleReport describes the broker's memory and CPU usage for subscriptions that receive no records.

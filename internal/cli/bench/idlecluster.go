@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // idleClusterReport is the cost of a cluster with idle streams, summed over all brokers.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // settleDelay is the time between the last subscribe and the first record, in which connections finish their

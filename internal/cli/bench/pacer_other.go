@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // pacer performs short waits with the precision of Go's timers.

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // pipeline writes numbered lines to `felix pub` and verifies that `felix sub` prints each one once and in order.

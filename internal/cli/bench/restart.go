@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // reconnectTimeout limits the wait for all subscribers to resume in the reconnect scenario.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // errStalled ends a run in which nothing was delivered for a window's stallTimeout.

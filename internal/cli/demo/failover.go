@@ -11,8 +11,8 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/cli/devcluster"
-	"felix.dev/felix/internal/sleep"
 )
 
 // FailoverConfig configures Failover. A zero field selects its default.

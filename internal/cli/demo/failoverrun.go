@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 type failoverLoad struct {

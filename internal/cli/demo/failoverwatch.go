@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/cli/devcluster"
-	"felix.dev/felix/internal/sleep"
 )
 
 // awaitLeader polls until it finds a running broker that leads the stream.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // minRecordSize is the size of a record's sequence number, and so the smallest record size.

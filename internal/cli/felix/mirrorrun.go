@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/net/netutil"
 
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/cli/settings"
 	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/format/mirrorstatus"
-	"felix.dev/felix/internal/sleep"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // pacer limits records to an even rate. After a pause, it makes up at most 100 ms or one record, whichever is more, so

@@ -13,8 +13,8 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/parse"
-	"felix.dev/felix/internal/sleep"
 	"felix.dev/felix/internal/term"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/internal/base/fragmentation"
 	"felix.dev/felix/internal/base/gctune"
-	"felix.dev/felix/internal/fragmentation"
 	"felix.dev/felix/internal/parse"
 	"felix.dev/felix/internal/term"
 )

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"felix.dev/felix/broker"
-	"felix.dev/felix/internal/kernelmem"
+	"felix.dev/felix/internal/base/kernelmem"
 )
 
 // defaultGoLimitFile is the file beside the configuration in which the operator repeats the GOMEMLIMIT that it derived

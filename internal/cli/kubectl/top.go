@@ -13,9 +13,9 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/cli/kubectl/kube"
 	"felix.dev/felix/internal/cli/kubectl/show"
-	"felix.dev/felix/internal/sleep"
 )
 
 const (

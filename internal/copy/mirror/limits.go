@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/format/logpage"
-	"felix.dev/felix/internal/sleep"
 )
 
 const (

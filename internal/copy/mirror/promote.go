@@ -12,9 +12,9 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/format/mirrorstatus"
-	"felix.dev/felix/internal/sleep"
 )
 
 // shortRound is the duration of a round of copying after which little remains, so that writes pause only briefly.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/format/mirrorstatus"
-	"felix.dev/felix/internal/sleep"
 )
 
 const listInterval = time.Second

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 )
 
 // The first byte of a group's header.

@@ -3,7 +3,7 @@ package groupformat
 import (
 	"math"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 )
 
 // PageSpan is the number of consecutive offsets in a page.

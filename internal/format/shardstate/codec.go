@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 )
 
 const (

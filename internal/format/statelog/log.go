@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/iolock"
 	"felix.dev/felix/internal/format/shardstate"
-	"felix.dev/felix/internal/iolock"
 )
 
 // Log is the write-ahead log of a Durable shard's state. An entry contains the changes of a batch

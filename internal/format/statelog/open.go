@@ -8,8 +8,8 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/format/shardstate"
-	"felix.dev/felix/internal/sleep"
 )
 
 const maxSegmentBytes = 2 << 20

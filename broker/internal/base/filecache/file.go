@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // file implements vfs.File. Its descriptor can be closed at any time and is reopened on the next use.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // assumedLimit stands in for the process's descriptor limit if that cannot be read.

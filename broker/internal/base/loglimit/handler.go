@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/internal/logvalue"
+	"felix.dev/felix/internal/base/logvalue"
 )
 
 const (

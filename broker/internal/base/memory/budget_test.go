@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"felix.dev/felix/internal/fragmentation"
+	"felix.dev/felix/internal/base/fragmentation"
 )
 
 func TestStoredDataLeavesMemoryForClients(t *testing.T) {

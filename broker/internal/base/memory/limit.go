@@ -7,7 +7,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	"felix.dev/felix/internal/kernelmem"
+	"felix.dev/felix/internal/base/kernelmem"
 )
 
 // Percentages of a process's memory limit.

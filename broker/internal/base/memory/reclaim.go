@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"felix.dev/felix/internal/fragmentation"
+	"felix.dev/felix/internal/base/fragmentation"
 )
 
 // reclaimSlack makes a pass free 1/reclaimSlack of the budget more than necessary, so that passes are infrequent.

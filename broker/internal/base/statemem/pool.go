@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/base/producermem"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // Limits, in percent of memory.Budget.StoredLimit.

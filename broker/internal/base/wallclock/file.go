@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 const (

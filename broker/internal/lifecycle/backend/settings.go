@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // Env holds the broker-wide settings from which shard and log configurations are derived.

@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 // StoredShardConfig is like ShardConfig, for a shard whose records and producers this broker stores.

@@ -17,9 +17,9 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/format/shardstate"
-	"felix.dev/felix/internal/sleep"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/rules/shardplan"
-	"felix.dev/felix/internal/sleep"
 )
 
 // searchesPerLifetime limits how often a shard searches the others, which can read their whole logs.

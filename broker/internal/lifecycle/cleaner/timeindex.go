@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // IndexTimestamps maintains the time indexes of all local logs, including those of followers, until ctx ends. It is

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/iolock"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/iolock"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 var errUnreadable = fmt.Errorf("this replica cannot serve subscribers: %w", stream.ErrNotLeader)

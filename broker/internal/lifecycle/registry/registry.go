@@ -18,7 +18,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/metadata"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // closeConcurrency limits how many streams flush their logs at a time during shutdown.

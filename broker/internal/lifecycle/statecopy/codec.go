@@ -3,7 +3,7 @@ package statecopy
 import (
 	"errors"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 	"felix.dev/felix/internal/format/shardstate"
 )
 

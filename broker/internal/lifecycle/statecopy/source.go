@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 	"felix.dev/felix/internal/format/shardstate"
 )
 

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/backend/local"
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/route"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
 )
 
 // cleanupInterval is the delay before another attempt to delete an unused copy.

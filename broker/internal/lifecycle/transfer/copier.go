@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/route"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // refusal is an owner's response that its shard cannot replace this broker's copy.

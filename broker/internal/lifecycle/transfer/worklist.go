@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/route"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // worklist is a set of shards that need attention. It holds each shard at most once.

@@ -17,8 +17,8 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/format/shardstate"
-	"felix.dev/felix/internal/sleep"
 )
 
 const (

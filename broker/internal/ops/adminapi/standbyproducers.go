@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 )
 
 // producersTag is the first byte of a producersCursor. The cursors of other scopes begin with 1.

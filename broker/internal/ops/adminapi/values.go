@@ -12,9 +12,9 @@ import (
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/format/shardstate"
 	"felix.dev/felix/internal/rules/shardplan"
-	"felix.dev/felix/internal/sleep"
 )
 
 const (

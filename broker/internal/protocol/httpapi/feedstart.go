@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/rules/shardplan"
-	"felix.dev/felix/internal/sleep"
 )
 
 var errOutdatedLayout error = newError(wire.CodeShardUnavailable, wire.ReasonShardsMismatch, "this broker has not learned of the added shards yet")

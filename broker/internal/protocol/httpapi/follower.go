@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/rules/shardplan"
-	"felix.dev/felix/internal/sleep"
 )
 
 const (

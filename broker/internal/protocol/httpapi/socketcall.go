@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/broker/internal/protocol/wsapi"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // socketEnd is the JSON object of an End message.

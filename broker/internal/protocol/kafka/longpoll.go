@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // longPoll lets a connection's fetches wait for records, a deadline and the end of several contexts on one channel.

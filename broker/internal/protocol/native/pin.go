@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // catchUpWait is how long pin_shards blocks its stream while this broker has fewer shards than the client declared.

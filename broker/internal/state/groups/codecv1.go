@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 	"felix.dev/felix/internal/format/groupformat"
 )
 

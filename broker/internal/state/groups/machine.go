@@ -4,7 +4,7 @@ import (
 	"errors"
 	"math"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 	"felix.dev/felix/internal/format/groupformat"
 	"felix.dev/felix/internal/format/shardstate"
 )

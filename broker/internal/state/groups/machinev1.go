@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 	"felix.dev/felix/internal/format/shardstate"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 	"felix.dev/felix/internal/format/groupformat"
 	"felix.dev/felix/internal/format/shardstate"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"felix.dev/felix/internal/codec"
+	"felix.dev/felix/internal/base/codec"
 	"felix.dev/felix/internal/format/groupformat"
 )
 

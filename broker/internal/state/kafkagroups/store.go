@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/internal/background"
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
-	"felix.dev/felix/internal/background"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/iolock"
 	"felix.dev/felix/internal/format/statelog"
-	"felix.dev/felix/internal/iolock"
 )
 
 // checkpointConcurrency limits how many logs Relieve flushes at once. It is low because flushes slow down publishes.

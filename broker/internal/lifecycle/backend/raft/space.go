@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wal"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 // admitPublish rejects a publish before it is proposed if a majority of the group lacks disk space or has a

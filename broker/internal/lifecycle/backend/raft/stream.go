@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/stream"
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 )
 
 type quorumStream struct {

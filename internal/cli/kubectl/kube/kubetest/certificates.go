@@ -6,7 +6,7 @@ import (
 	"math/big"
 	"time"
 
-	"felix.dev/felix/internal/certs"
+	"felix.dev/felix/internal/base/certs"
 )
 
 // Certificates are the PEM certificates of a FelixBroker.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/internal/iolock"
+	"felix.dev/felix/internal/base/iolock"
 	"felix.dev/felix/internal/usertext"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/internal/logvalue"
+	"felix.dev/felix/internal/base/logvalue"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/internal/sleep"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // Bytes is the free space in the heap's partly used pages. It is 0 unless Measure is active.
