@@ -8,9 +8,9 @@ import (
 	"regexp"
 
 	"felix.dev/felix/broker/cluster"
-	"felix.dev/felix/internal/parse"
-	"felix.dev/felix/internal/usertext"
-	"felix.dev/felix/internal/yamlfile"
+	"felix.dev/felix/internal/text/parse"
+	"felix.dev/felix/internal/text/usertext"
+	"felix.dev/felix/internal/text/yamlfile"
 )
 
 // ReadConfig reads a YAML file as described in docs/reference/configuration.md. It rejects unknown fields.

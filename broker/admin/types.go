@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/text/parse"
 )
 
 // Duration is a time.Duration that is encoded in JSON as a string, such as "1h30m".

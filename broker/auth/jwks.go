@@ -8,7 +8,7 @@ import (
 	"errors"
 	"fmt"
 
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // jwk contains the JSON Web Key fields that apply to Ed25519 keys.

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // SaveKey writes a private key to a file that only its owner can read. It fails if the file exists, so that a mistyped

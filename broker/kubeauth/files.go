@@ -10,7 +10,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"felix.dev/felix/internal/base/reload"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // decodeFiles makes cfg work with a CA or token file that has a byte order mark or is in UTF-16. Files in plain UTF-8

@@ -17,8 +17,8 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"felix.dev/felix/internal/flagparse"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/flagparse"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // applyCommand is the subcommand that applies manifests and exits. The Helm chart runs it in a Job to create

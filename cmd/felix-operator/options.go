@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"felix.dev/felix/internal/flagparse"
+	"felix.dev/felix/internal/text/flagparse"
 )
 
 type options struct {

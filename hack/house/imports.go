@@ -9,9 +9,9 @@ import (
 
 // leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
 var leafPackages = []string{
-	"internal/base/certs", "internal/base/codec", "internal/flagparse", "internal/base/fragmentation", "internal/format/groupformat", "internal/rules/grouppolicy", "internal/base/iolock",
-	"internal/base/kernelmem", "internal/base/logvalue", "internal/format/mirrorstatus", "internal/rules/oidcrule", "internal/parse", "internal/transport/prefetch", "internal/base/rafttrace",
-	"internal/rules/offsetgap", "internal/base/reload", "internal/base/sleep", "internal/transport/sockerr", "internal/term", "internal/usertext", "internal/yamlfile",
+	"internal/base/certs", "internal/base/codec", "internal/text/flagparse", "internal/base/fragmentation", "internal/format/groupformat", "internal/rules/grouppolicy", "internal/base/iolock",
+	"internal/base/kernelmem", "internal/base/logvalue", "internal/format/mirrorstatus", "internal/rules/oidcrule", "internal/text/parse", "internal/transport/prefetch", "internal/base/rafttrace",
+	"internal/rules/offsetgap", "internal/base/reload", "internal/base/sleep", "internal/transport/sockerr", "internal/text/term", "internal/text/usertext", "internal/text/yamlfile",
 }
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.

@@ -44,10 +44,10 @@ func TestLayerViolations(t *testing.T) {
 		{name: "test kit is exempt", from: "internal/testkit/simcluster", imports: []string{module + "/broker", "testing"}},
 		{name: "leaf imports a leaf", from: "internal/base/reload", imports: []string{"io", module + "/internal/base/iolock"}},
 		{
-			name: "leaf imports a layer", from: "internal/parse", imports: []string{module + "/broker/wire", "testing"},
+			name: "leaf imports a layer", from: "internal/text/parse", imports: []string{module + "/broker/wire", "testing"},
 			want: []string{
-				"internal/parse imports broker/wire: a leaf package may import only other leaf packages",
-				"internal/parse imports testing: it is for tests",
+				"internal/text/parse imports broker/wire: a leaf package may import only other leaf packages",
+				"internal/text/parse imports testing: it is for tests",
 			},
 		},
 		{

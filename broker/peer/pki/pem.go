@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"felix.dev/felix/internal/base/certs"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // maxFile is the size above which a PEM file is rejected. It allows several hundred certificates.

@@ -9,7 +9,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // fileTokenAge is how long a token from a file is used before the file is read again.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/internal/base/iolock"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // mtimeResolution is the coarsest resolution of file modification times. A file modified this recently can change again

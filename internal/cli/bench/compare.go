@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 type direction int8

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // FailoverResult is the result of Failover.

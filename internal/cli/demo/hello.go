@@ -13,9 +13,9 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 	"felix.dev/felix/internal/transport/sockerr"
-	"felix.dev/felix/internal/usertext"
 )
 
 // helloStream is the stream that a development broker creates.

@@ -17,8 +17,8 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // PostgresPoll is the default interval at which the demo's broker polls the database.

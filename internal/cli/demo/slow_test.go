@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"felix.dev/felix/internal/term"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/text/term"
 )
 
 // TestSlowConsumer runs the demo over real QUIC.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // Paint colours passed checks, failed checks and secondary text.

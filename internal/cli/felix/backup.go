@@ -17,8 +17,8 @@ import (
 	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/copy/backup"
 	"felix.dev/felix/internal/copy/objstore"
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 func (a *app) backupCommand() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/internal/copy/backup"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 func (a *app) backupRestoreCommand() *cobra.Command {

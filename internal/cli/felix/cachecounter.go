@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 func (a *app) cacheCounter() *cobra.Command {

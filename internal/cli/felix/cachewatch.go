@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 func (a *app) cacheWatch() *cobra.Command {

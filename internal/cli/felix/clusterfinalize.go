@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 func (a *app) clusterFinalize() *cobra.Command {

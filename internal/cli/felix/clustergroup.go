@@ -9,7 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/cli/steering"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 func (a *app) clusterMove() *cobra.Command {

@@ -13,8 +13,8 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/cli/steering"
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 func (a *app) clusterStatus() *cobra.Command {

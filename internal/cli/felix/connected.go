@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/flagparse"
+	"felix.dev/felix/internal/text/flagparse"
 )
 
 // RunConnected runs pub, sub, or a cache or group command with an existing client. It returns the exit status and the

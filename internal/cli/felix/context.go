@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/internal/cli/settings"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // shownSetting is a setting as `felix context` prints it.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/internal/cli/demo"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 func (a *app) demoCommand() *cobra.Command {

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/internal/cli/devcluster"
 	"felix.dev/felix/internal/cli/settings"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 type devClusterOptions struct {

@@ -21,9 +21,9 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/cli/bench"
 	"felix.dev/felix/internal/cli/settings"
+	"felix.dev/felix/internal/text/usertext"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/sockerr"
-	"felix.dev/felix/internal/usertext"
 )
 
 // Exit statuses, as documented in docs/reference/scripting.md.

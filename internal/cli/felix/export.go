@@ -18,7 +18,7 @@ import (
 	"felix.dev/felix/internal/copy/offline"
 	"felix.dev/felix/internal/format/logpage"
 	"felix.dev/felix/internal/rules/shardplan"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 type exportOptions struct {

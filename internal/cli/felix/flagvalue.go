@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/text/parse"
 )
 
 // sizeFlag is a flag value in bytes. It accepts a unit, as in 10GiB.

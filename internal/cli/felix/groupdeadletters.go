@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // deadLetter is an element of the list that `felix group dead-letters` prints.

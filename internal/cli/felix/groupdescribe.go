@@ -9,8 +9,8 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // groupShard is an element of the list that `felix group describe` prints. It extends admin.ConsumerGroupShard.

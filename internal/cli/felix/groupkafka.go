@@ -9,7 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 var errKafkaGroup = errors.New("'felix group' only lists and describes Kafka groups; use Kafka's tools to reset or delete them")

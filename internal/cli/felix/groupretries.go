@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // pendingRetry is an element of the list that `felix group retries` prints.

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/rules/shardplan"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // groupSettingFlags contains the flags that `felix group create` and `update` share.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"felix.dev/felix/internal/cli/settings"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // Help text wraps at the terminal's width, clamped to these limits, or at helpWidth if there is no terminal.

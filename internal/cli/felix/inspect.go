@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/copy/offline"
 	"felix.dev/felix/internal/format/statelog"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 func (a *app) inspectCommand() *cobra.Command {

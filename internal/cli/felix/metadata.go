@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/text/parse"
 )
 
 // recordTimeLayout is RFC 3339 with a fixed width, so that times sort as text.

@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/format/mirrorstatus"
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 const envMirrorSource = "FELIX_MIRROR_SOURCE"

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/cli/steering"
 	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/copy/mirror"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 const (

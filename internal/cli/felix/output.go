@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"sigs.k8s.io/yaml"
 
-	"felix.dev/felix/internal/parse"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/parse"
+	"felix.dev/felix/internal/text/term"
 )
 
 // enumFlag is a flag with a fixed set of values.

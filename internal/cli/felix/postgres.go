@@ -7,8 +7,8 @@ import (
 
 	"felix.dev/felix/broker/pglog"
 	"felix.dev/felix/internal/cli/demo"
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 func (a *app) postgresCommand() *cobra.Command {

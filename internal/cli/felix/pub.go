@@ -11,7 +11,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 type pubOptions struct {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // warnOfKeylessRecords prints a warning if records without a key can use only part of the stream's size limit.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // pubRun passes the input of `felix pub` to a publisher and counts the results. Its collectAcks goroutine awaits the

@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/base/sleep"
-	"felix.dev/felix/internal/parse"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/parse"
+	"felix.dev/felix/internal/text/term"
 )
 
 // resumeTimeoutFlag is the value of --resume-timeout. It is 0 if the flag is not given.

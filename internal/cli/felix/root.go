@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/cli/bench"
 	"felix.dev/felix/internal/cli/settings"
-	"felix.dev/felix/internal/flagparse"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/flagparse"
+	"felix.dev/felix/internal/text/term"
 )
 
 type app struct {

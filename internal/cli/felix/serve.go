@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/internal/base/fragmentation"
 	"felix.dev/felix/internal/base/gctune"
-	"felix.dev/felix/internal/parse"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/parse"
+	"felix.dev/felix/internal/text/term"
 )
 
 type serveOptions struct {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // describeStateMemory lists the memory of the shards' state by kind, largest first. It returns "" if there is no state.

@@ -11,7 +11,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/text/parse"
 )
 
 type subOptions struct {

@@ -14,7 +14,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // checkGroupFlags rejects the flags of `felix sub` that conflict with --group.

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // These errors end a subscription normally.

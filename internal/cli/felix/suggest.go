@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/internal/cli/settings"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // printSuggestions prints commands to try. They include --context unless contextFile is the default context file.

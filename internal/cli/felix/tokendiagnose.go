@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/cli/settings"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // explainAuthError adds a local diagnosis of the token to an authentication error. Brokers log the cause but

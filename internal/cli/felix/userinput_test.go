@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 func TestFlagsAcceptCommonSpellings(t *testing.T) {

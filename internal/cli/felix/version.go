@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 type versionInfo struct {

@@ -8,7 +8,7 @@ import (
 	tea "charm.land/bubbletea/v2"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 type fetchSubscribers func(context.Context) (admin.SubscriptionList, error)

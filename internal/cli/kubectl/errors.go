@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/cli/kubectl/kube"
 	"felix.dev/felix/internal/cli/kubectl/show"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/cli/kubectl/decide"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 func (a *app) finalizeCommand() *cobra.Command {

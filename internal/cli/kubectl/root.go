@@ -12,7 +12,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"felix.dev/felix/internal/cli/kubectl/kube"
-	"felix.dev/felix/internal/flagparse"
+	"felix.dev/felix/internal/text/flagparse"
 )
 
 type app struct {

@@ -13,7 +13,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // Client returns a client configuration, or a *MissingError if a required setting is missing.

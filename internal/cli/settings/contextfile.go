@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"felix.dev/felix/internal/parse"
-	"felix.dev/felix/internal/usertext"
-	"felix.dev/felix/internal/yamlfile"
+	"felix.dev/felix/internal/text/parse"
+	"felix.dev/felix/internal/text/usertext"
+	"felix.dev/felix/internal/text/yamlfile"
 )
 
 // ContextFile is the contents of a file with connection settings. All fields are optional.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/text/usertext"
 	"felix.dev/felix/internal/transport/network"
-	"felix.dev/felix/internal/usertext"
 )
 
 // ErrTwoTokens reports that both --token and --token-file were given.

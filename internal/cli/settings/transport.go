@@ -2,7 +2,7 @@ package settings
 
 import (
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/text/parse"
 )
 
 // ParseTransport returns the transport that text names. Unknown text is returned unchanged, for Validate to reject.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // Temporary is the warning for a transfer whose leader could not be pinned.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // Text describes rebalances.

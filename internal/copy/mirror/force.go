@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/copy/adminretry"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // sourceTimeout is how long a forced promotion waits for a source that is presumed lost.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // Resync is PreviewResync without the confirmation.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/internal/state/cache"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/text/parse"
 )
 
 const (

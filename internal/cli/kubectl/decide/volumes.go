@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"felix.dev/felix/api/v1alpha1"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // VolumeManual is the page that explains how to save the volume of a deleted PVC.

@@ -9,7 +9,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // printBrokerTable prints a row for each broker in the status, with details from its pod and the cluster status.

@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/cli/steering"
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // printGroupTable prints the Raft groups that need attention, or all of them if wide is set, and any shard moves.

@@ -11,8 +11,8 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/internal/cli/kubectl/decide"
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // Page prints the output of the status command. If wide is set, it includes all conditions and groups, and more columns.

@@ -6,8 +6,8 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/cli/steering"
-	"felix.dev/felix/internal/term"
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // RebalanceText describes rebalances with this package's format for sizes.

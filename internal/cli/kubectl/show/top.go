@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 const maxTopStreams = 20

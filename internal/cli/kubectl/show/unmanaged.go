@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"felix.dev/felix/internal/term"
+	"felix.dev/felix/internal/text/term"
 )
 
 // UnmanagedEntry is a stream or cache that brokers store without a FelixStream or FelixCache.

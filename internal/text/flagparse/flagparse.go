@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/text/parse"
 )
 
 // These flags have a plain integer or string type, but their values are parsed as sizes or directory paths.

@@ -9,7 +9,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // Table formats rows of text in borderless columns under a header.

@@ -12,7 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"felix.dev/felix/internal/parse"
+	"felix.dev/felix/internal/text/parse"
 )
 
 // Normalizer validates the text of a string field and returns the value to store. The field parameter is a path such as

@@ -4,7 +4,7 @@ import (
 	"bufio"
 	"io"
 
-	"felix.dev/felix/internal/usertext"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // Escaping returns a writer for untrusted data. It escapes control characters if w is a terminal, and is w otherwise.
