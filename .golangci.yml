@@ -117,7 +117,7 @@ linters:
       - path: _test\.go
         linters: [errcheck]
         source: (?i)close\(
-      - path: ^test/
+      - path: ^(test|internal/testkit/(history|keymodel|proc))/
         linters: [gosec, noctx, unparam]
 
 issues:

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/keymodel"
+	"felix.dev/felix/internal/testkit/keymodel"
 )
 
 // growingStream is a stream on real processes whose clients are compared with a model that has one shard.

@@ -13,7 +13,7 @@ import (
 
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/chaos/history"
+	"felix.dev/felix/internal/testkit/history"
 )
 
 const groupVisibility = 500 * time.Millisecond

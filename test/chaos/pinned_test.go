@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/test/chaos/history"
+	"felix.dev/felix/internal/testkit/history"
 )
 
 // pinned is a publisher and a subscriber that use only one broker, even if it fails.

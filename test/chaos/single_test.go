@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
-	"felix.dev/felix/test/chaos/history"
+	"felix.dev/felix/internal/testkit/history"
 )
 
 // logf logs with a timestamp.

@@ -10,7 +10,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/test/chaos/history"
+	"felix.dev/felix/internal/testkit/history"
 )
 
 // finish stops the publishers, waits for the subscribers to catch up, rereads every shard through every running broker

@@ -14,7 +14,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/test/chaos/history"
+	"felix.dev/felix/internal/testkit/history"
 )
 
 // workload runs publishers and subscribers through any faults in a cluster, and records their history.

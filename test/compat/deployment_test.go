@@ -22,7 +22,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 const pollInterval = 200 * time.Millisecond

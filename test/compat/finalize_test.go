@@ -17,7 +17,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 // The format version and the stream of the test capability.

@@ -16,7 +16,7 @@ import (
 	"text/template"
 
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 // flagProbe describes how to reach a program's flag definitions. Reading them directly makes the check independent

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 // TestPublishedClientsDuringAnUpgrade connects the Python and Rust clients to each follower of a shard, after each step of a

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 const (

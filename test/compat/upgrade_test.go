@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 // TestRollingUpgrade replaces three brokers one at a time. The same released publishers and subscribers run

@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 func TestDist(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 func TestModule(t *testing.T) {

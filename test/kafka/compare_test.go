@@ -21,7 +21,7 @@ import (
 
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/kafkatest"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 // installed is the directory that install.sh fills.

@@ -20,7 +20,7 @@ import (
 
 	"felix.dev/felix/broker/pglog/pgserver"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 // TestConnectWithDebezium captures a table's changes with a distributed worker, which stores its connectors and their

@@ -25,7 +25,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 // groupRun is an idempotent producer and the group "billing" on the topic "orders", which has three partitions.

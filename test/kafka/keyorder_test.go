@@ -22,8 +22,8 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/proc"
 	"felix.dev/felix/internal/testkit/ssetest"
-	"felix.dev/felix/test/internal/proc"
 )
 
 var ordersName = admin.Name{Tenant: "dev", Namespace: "default", Stream: "orders"}

@@ -16,7 +16,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 // retriesApp runs clients/spring/Retries.java, whose arguments are NAME=VALUE settings. For each input line

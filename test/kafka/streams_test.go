@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/proc"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 // TestStreamsRebuildsStateFromCompactedChangelog runs a Kafka Streams application twice, each time without local state.

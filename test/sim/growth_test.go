@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/internal/base/rafttrace"
 	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/keymodel"
 	"felix.dev/felix/internal/testkit/simcluster"
-	"felix.dev/felix/test/internal/keymodel"
 )
 
 const growingStream = "growing"

@@ -10,7 +10,7 @@ import (
 
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/internal/keymodel"
+	"felix.dev/felix/internal/testkit/keymodel"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/test/internal/keymodel"
+	"felix.dev/felix/internal/testkit/keymodel"
 )
 
 // keyWrite is an acknowledged write.

@@ -16,9 +16,9 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/kafkatest"
+	"felix.dev/felix/internal/testkit/keymodel"
 	"felix.dev/felix/internal/testkit/ssetest"
 	"felix.dev/felix/internal/testkit/wstest"
-	"felix.dev/felix/test/internal/keymodel"
 )
 
 const (

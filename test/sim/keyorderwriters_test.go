@@ -19,9 +19,9 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/kafkatest"
+	"felix.dev/felix/internal/testkit/keymodel"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/wstest"
-	"felix.dev/felix/test/internal/keymodel"
 )
 
 // writerKind is a native protocol, or the partitioner of a Kafka producer.

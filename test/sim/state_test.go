@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/chaos/history"
+	"felix.dev/felix/internal/testkit/history"
 )
 
 // startGroup runs two consumers that acknowledge most records, and reject or abandon the others.

@@ -11,7 +11,7 @@ import (
 
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/chaos/history"
+	"felix.dev/felix/internal/testkit/history"
 )
 
 // stream is a stream whose shard 0 has publishers and a subscriber.

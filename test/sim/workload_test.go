@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/history"
 	"felix.dev/felix/internal/testkit/simcluster"
-	"felix.dev/felix/test/chaos/history"
 )
 
 const (
