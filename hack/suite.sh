@@ -4,7 +4,7 @@
 #   hack/suite.sh
 #   hack/suite.sh kafka -run TestKcat
 #
-# A file test/run.sh or test/*/run.sh declares each of its suites in a line:
+# A file named run.sh, up to two directories below test/, declares each of its suites in a line:
 #
 #   # suite: NAME KIND MINUTES DESCRIPTION
 #
@@ -14,7 +14,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-table() { sed -n 's/^# suite: //p' test/run.sh test/*/run.sh; }
+table() { sed -n 's/^# suite: //p' test/{,*/,*/*/}run.sh; }
 
 case ${1:-} in
 '')
@@ -26,7 +26,7 @@ case ${1:-} in
 	;;
 --table) table | sort -k 3,3nr -k 1,1 ;;
 *)
-	if ! script=$(grep -l -F "# suite: $1 " test/run.sh test/*/run.sh); then
+	if ! script=$(grep -l -F "# suite: $1 " test/{,*/,*/*/}run.sh); then
 		echo "unknown suite '$1'; 'make suite' lists them" >&2
 		exit 2
 	fi

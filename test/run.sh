@@ -31,7 +31,7 @@ race)
 tcp)
 	export FELIX_TEST_TRANSPORT=tcp
 	hack/test.sh -count=1 -parallel 4 -timeout 9m ./client "$@"
-	RACE=0 hack/test.sh -count=1 -timeout 9m ./test/faults "$@"
+	RACE=0 hack/test.sh -count=1 -timeout 9m ./test/scenarios/faults "$@"
 	;;
 s3)
 	bin=$(hack/prebuilt.sh seaweedfs)

@@ -6,5 +6,5 @@ import (
 	"go.uber.org/goleak"
 )
 
-// Tests that need a database are in test/postgres.
+// Tests that need a database are in test/interop/postgres.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -39,7 +39,7 @@ func TestLayerViolations(t *testing.T) {
 		{name: "down by two", from: "broker/server", imports: []string{module + "/broker/auth", "github.com/quic-go/quic-go"}},
 		{name: "own folder", from: "broker/seglog/segment", imports: []string{module + "/broker/seglog"}},
 		{name: "assembly", from: "broker", imports: []string{module + "/broker/server", module + "/broker/admin"}},
-		{name: "tests and tools are free", from: "test/chaos", imports: []string{module + "/broker/server", "testing"}},
+		{name: "tests and tools are free", from: "test/process", imports: []string{module + "/broker/server", "testing"}},
 		{name: "somebody else's module", from: "client", imports: []string{"github.com/quic-go/quic-go"}},
 		{name: "test kit is exempt", from: "internal/testkit/simcluster", imports: []string{module + "/broker", "testing"}},
 		{name: "leaf imports a leaf", from: "internal/base/reload", imports: []string{"io", module + "/internal/base/iolock"}},

@@ -13,8 +13,8 @@ func TestLinks(t *testing.T) {
 		switch source := read(t, name); {
 		case source == nil: // deleted, but still in git's index
 		case name == "hack/house/links_test.go", // contains broken examples
-			strings.HasPrefix(name, "broker/pglog/migrations/"), // released migrations are never edited
-			strings.HasPrefix(name, "test/compat/testdata/"):    // recorded from earlier releases
+			strings.HasPrefix(name, "broker/pglog/migrations/"),      // released migrations are never edited
+			strings.HasPrefix(name, "test/release/compat/testdata/"): // recorded from earlier releases
 			files[name] = nil
 		default:
 			files[name] = source

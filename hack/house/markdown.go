@@ -16,7 +16,7 @@ import (
 type page struct {
 	links   []string
 	anchors map[string]bool
-	// snippets omits the blocks that are marked for test/newcomer, which runs them.
+	// snippets omits the blocks that are marked for test/release/newcomer, which runs them.
 	snippets [][]codeLine
 }
 
@@ -45,7 +45,7 @@ func parsePage(source []byte) page {
 	return p
 }
 
-// goSnippet returns the lines of a block, or nil if the block is not Go or is marked for test/newcomer.
+// goSnippet returns the lines of a block, or nil if the block is not Go or is marked for test/release/newcomer.
 func goSnippet(block *ast.FencedCodeBlock, source []byte) []codeLine {
 	if language := strings.ToLower(string(block.Language(source))); language != "go" && language != "golang" || block.Lines().Len() == 0 {
 		return nil

@@ -15,9 +15,9 @@ import (
 // snippetRemedy explains how to make a Go block pass checkSnippets.
 const snippetRemedy = `Every Go block in a Markdown file must be a copy of consecutive lines that a test runs. Indentation and blank lines may differ.
 Put the lines in a Test function, in an Example with an "// Output:" comment, or in a function that one of them calls.
-test/manual starts a broker for such tests. A program under examples/ also counts if its directory has a test.`
+test/release/manual starts a broker for such tests. A program under examples/ also counts if its directory has a test.`
 
-// installProgramPage is the page whose first Go block test/install extracts and runs.
+// installProgramPage is the page whose first Go block test/release/install extracts and runs.
 const installProgramPage = "docs/start/install.md"
 
 // codeLine is a non-blank line whose white space is normalized.

@@ -34,7 +34,7 @@ func TestCheckSnippets(t *testing.T) {
 		{"whole function", "```go\n" + function("put", "") + "```", test, function("put", "") + "func TestPut() { put() }", ""},
 		{"example with output", block, test, function("ExamplePut", "// Output: 1\n"), ""},
 		{"tested program", block, "examples/x/main.go", function("main", "") + "func TestMain() {}", ""},
-		{"file that test/newcomer runs", "<!-- test: laptop, file main.go -->\n```go\n" + code + "```", test, "", ""},
+		{"file that test/release/newcomer runs", "<!-- test: laptop, file main.go -->\n```go\n" + code + "```", test, "", ""},
 		{"other language", "```sh\nls\n```", test, "", ""},
 		{"no source", block, test, "", missing},
 		{"product code", block, "x/x.go", function("TestPut", ""), missing},

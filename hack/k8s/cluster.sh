@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a local Kubernetes test cluster with a control plane and nodes that run real pods. Requires root on Linux
-# with cgroup v1. Elsewhere, run the same tests on kind (test/e2e/README.md).
+# with cgroup v1. Elsewhere, run the same tests on kind (test/kube/e2e/README.md).
 #
 #   hack/k8s/cluster.sh up [NODES]      start the cluster, or its stopped components (default 3 nodes)
 #   hack/k8s/cluster.sh run COMMAND...  run a command in the cluster's network, with KUBECONFIG and kubectl set up
@@ -43,7 +43,7 @@ answers() { # NAMESPACE ADDRESS PORT: reports whether the port accepts connectio
 check() {
 	[ "$(id -u)" -eq 0 ] || die "root is required to create namespaces, mounts and cgroups"
 	[ -d /sys/fs/cgroup/memory ] ||
-		die "cgroup v1 is required, but this host has only v2; use kind (test/e2e/README.md)"
+		die "cgroup v1 is required, but this host has only v2; use kind (test/kube/e2e/README.md)"
 	case $dir in /run/* | /var/*) die "the cluster directory must be outside /run and /var, where nodes mount their own directories; set TMPDIR" ;; esac
 	"$here/../need.sh" node || die "cannot start nodes: required packages are missing"
 }

@@ -7,7 +7,7 @@
 #   hack/k8s/e2e.sh -test.run TestLeaderPodDeleted
 #   E2E_KEEP=1 hack/k8s/e2e.sh ...               keep the cluster for inspection or another run
 #
-# To run the tests on another cluster, see test/e2e/README.md.
+# To run the tests on another cluster, see test/kube/e2e/README.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . hack/env.sh
@@ -42,7 +42,7 @@ cp bin/felix-operator "$work/test-build/"
 export E2E_CHART_RELEASED=$work/released/charts/felix E2E_IMAGE_RELEASED=felix.local/felix:released-${released:0:12} E2E_IMAGE_TEST_BUILD=$image-test-build
 BIN=$work/released/bin hack/k8s/image.sh "$E2E_IMAGE_RELEASED" "$work/felix-released.tar"
 BIN=$work/test-build hack/k8s/image.sh "$E2E_IMAGE_TEST_BUILD" "$work/felix-test-build.tar"
-go test -c -vet=off -ldflags '-s -w' -tags e2e -o "$work/e2e.test" ./test/e2e
+go test -c -vet=off -ldflags '-s -w' -tags e2e -o "$work/e2e.test" ./test/kube/e2e
 
 # Remove the cluster of an earlier run that was killed before it could clean up.
 [ -n "${E2E_KEEP:-}" ] || "$cluster" down
@@ -60,7 +60,7 @@ hack/need.sh postgres
 E2E_POSTGRES=$(compgen -G '/usr/lib/postgresql/*/bin' | sort -V | tail -1) # the nodes share the host's directories
 if seaweedfs=$(hack/prebuilt.sh seaweedfs); then export E2E_SEAWEEDFS=$seaweedfs/weed; fi
 export E2E_POSTGRES E2E_HELM E2E_PLUGIN=$PWD/bin/kubectl-felix E2E_POWER=$cluster E2E_ARTIFACTS=${E2E_ARTIFACTS:-$PWD/dist/e2e}
-cd test/e2e
+cd test/kube/e2e
 "$cluster" run "$work/e2e.test" -test.v -test.parallel 2 -test.timeout "${E2E_TIMEOUT:-60m}" "$@" &
 tests=$!
 wait "$tests"

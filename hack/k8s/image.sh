@@ -15,7 +15,7 @@ bin=${BIN:-bin}
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-image.XXXXXX")
 trap 'rm -rf "$work"' EXIT
-GOOS=linux GOARCH=${IMAGE_ARCH:-} go build -buildvcs=false -ldflags '-s -w' -o "$work/loadclient" ./test/e2e/loadclient
+GOOS=linux GOARCH=${IMAGE_ARCH:-} go build -buildvcs=false -ldflags '-s -w' -o "$work/loadclient" ./test/kube/e2e/loadclient
 cp "$bin/felix" "$bin/felix-operator" "$work/"
 printf '%s\n' "${3:-}" >"$work/mark"
 [[ $out == /* ]] || out=$PWD/$out

@@ -20,7 +20,7 @@ CGO_ENABLED=0 go build -C test/bench/peers -buildvcs=false -trimpath -o "$root/d
 
 commands=$(dist/bench-table -list "$@")
 if [[ $commands == *"peers kafka"* ]]; then
-	test/kafka/install.sh apache
+	test/interop/kafka/install.sh apache
 fi
 
 out=dist/${NAME:-bench-$(date +%Y%m%d-%H%M%S)}

@@ -25,7 +25,19 @@ type Admission struct {
 	celValidator    *cel.Validator
 }
 
-const crdDir = "../../config/crd/bases"
+// crdDir returns the directory of the generated CRDs, from any package of the module.
+func crdDir(t *testing.T) string {
+	t.Helper()
+	dir, err := os.Getwd()
+	for ; err == nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		crds := filepath.Join(dir, "config", "crd", "bases")
+		if _, err := os.Stat(crds); err == nil {
+			return crds
+		}
+	}
+	t.Fatalf("find config/crd/bases: got none (error %v), want it above the working directory", err)
+	return ""
+}
 
 // The API server's CEL cost limits, for one rule and for all rules of an object.
 const (
@@ -36,7 +48,7 @@ const (
 // Load reads the generated CRD of a resource.
 func Load(t *testing.T, plural string) *Admission {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(crdDir, "felix.dev_"+plural+".yaml"))
+	text, err := os.ReadFile(filepath.Join(crdDir(t), "felix.dev_"+plural+".yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,7 @@ var kafkaWorkloads = []kafkaWorkload{
 
 var _ = register("kafka", func(f *flag.FlagSet) scenario {
 	felix := f.String("felix", "", "path of the felix binary; if empty, Apache Kafka is measured")
-	jars := f.String("jars", "bin/kafka/kafka-4", "directory of Apache Kafka's jars, from test/kafka/install.sh")
+	jars := f.String("jars", "bin/kafka/kafka-4", "directory of Apache Kafka's jars, from test/interop/kafka/install.sh")
 	secure := f.Bool("tls", false, "connect with TLS, and to Felix also with SASL")
 	only := regexp.MustCompile("")
 	f.TextVar(only, "only", only, "run only workloads whose name matches this regular expression")

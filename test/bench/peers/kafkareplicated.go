@@ -39,7 +39,7 @@ type replicatedBench struct {
 var _ = register("kafka-replicated", func(f *flag.FlagSet) scenario {
 	var b replicatedBench
 	felix := f.String("felix", "", "path of the felix binary; if empty, Apache Kafka is measured")
-	jars := f.String("jars", "bin/kafka/kafka-4", "directory of Apache Kafka's jars, from test/kafka/install.sh")
+	jars := f.String("jars", "bin/kafka/kafka-4", "directory of Apache Kafka's jars, from test/interop/kafka/install.sh")
 	f.IntVar(&b.partitions, "partitions", 12, "number of partitions")
 	f.IntVar(&b.repeats, "repeats", 3, "number of measurements of each workload, whose medians are reported")
 	f.BoolVar(&b.fsync, "fsync", false, "create topics with flush.messages=1; Felix always syncs")

@@ -144,7 +144,7 @@ func (p *program) launchApacheKafka(ctx context.Context, jars, properties string
 	}
 	format := java("-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool", "format", "-t", "5L6g3nShT-eMCtK--X86sw", "-c", config)
 	if out, err := p.command(ctx, "java", format...).CombinedOutput(); err != nil {
-		return fmt.Errorf("format Kafka's storage with the jars from test/kafka/install.sh: %w: %q", err, out)
+		return fmt.Errorf("format Kafka's storage with the jars from test/interop/kafka/install.sh: %w: %q", err, out)
 	}
 	return p.launch(ctx, "java", java(stockJVMFlags, "kafka.Kafka", config)...)
 }

@@ -96,7 +96,7 @@ var regressions = []bug{
 	// Added shards.
 	{
 		"returning-key-ordered-by-clock",
-		scripted("test/consume", "TestKeyThatReturnsToAShardKeepsItsOrderWhenTheClockSteps"), "broker/wire/rank.go",
+		scripted("test/scenarios/consume", "TestKeyThatReturnsToAShardKeepsItsOrderWhenTheClockSteps"), "broker/wire/rank.go",
 		"if offset < a.Tail(shard)",
 		"${0} || shard < a.From && micros != 0 && micros < a.TimeMicros && BUG",
 	},

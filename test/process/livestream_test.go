@@ -1,0 +1,309 @@
+//go:build chaos
+
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+var publisherKinds = map[string]client.PublisherConfig{
+	"plain":      {MaxBatchRecords: 1},
+	"batched":    {Linger: 5 * time.Millisecond},
+	"idempotent": {Idempotent: true},
+	"unacked":    {Unacked: true},
+}
+
+// liveRecord is a published record. Its key is also its payload.
+type liveRecord struct {
+	kind            string
+	number          int // increases in publish order
+	burst           int // equal for the records of a publisher that were in flight together
+	acked, rejected bool
+	delivered       bool
+}
+
+// recordPath is one kind of publisher and one shard.
+type recordPath struct {
+	kind  string
+	shard uint32
+}
+
+// liveStream runs every kind of keyed publisher and a subscriber of all shards while a test administers the stream.
+// It checks for loss, duplicates, wrong shards and silence.
+type liveStream struct {
+	c                *cluster
+	client           *client.Client
+	name, durability string
+	undisturbed      bool // no publish may fail and no subscription may be interrupted
+
+	ctx                 context.Context // ends at the first violation
+	fail                context.CancelCauseFunc
+	quit                chan struct{}
+	publishing, reading sync.WaitGroup
+
+	mu       sync.Mutex
+	counts   []uint32 // every shard count that the stream has had
+	records  map[string]*liveRecord
+	newest   map[recordPath]int // the highest delivered number
+	mayLose  bool               // a Memory shard that moves leaves its records behind, and must report a gap
+	lastGap  int                // how many records were published before the last gap
+	deleting bool
+	ended    int // publishers and subscriptions that learned of the deletion
+
+	lateBursts map[int]bool // the bursts in which a record followed a newer one
+}
+
+// startLive starts the clients of an existing stream and waits until records arrive.
+func (c *cluster) startLive(name, durability string, undisturbed bool, cl *client.Client) *liveStream {
+	c.t.Helper()
+	var shards client.Shards
+	testkit.Retry(c.t, "the shards of "+name, 50*time.Millisecond, func(ctx context.Context) (err error) {
+		shards, err = cl.Shards(ctx, streamOf(name))
+		return err
+	})
+	s := &liveStream{
+		c: c, client: cl, name: name, durability: durability, undisturbed: undisturbed, quit: make(chan struct{}),
+		counts: []uint32{shards.Count}, records: map[string]*liveRecord{}, newest: map[recordPath]int{},
+		lateBursts: map[int]bool{},
+	}
+	s.ctx, s.fail = context.WithCancelCause(c.t.Context())
+	c.t.Cleanup(s.stop)
+	for shard := range shards.Count {
+		sub, err := c.attach(s.ctx, cl, name, s.subscribeConfig(shard))
+		testkit.Must(c.t, err)
+		s.reading.Go(func() { s.read(sub) })
+	}
+	s.reading.Go(func() { s.followShards(cl, shards.Count) })
+	for kind, cfg := range publisherKinds {
+		p, err := cl.NewPublisher(streamOf(name), cfg)
+		testkit.Must(c.t, err)
+		s.publishing.Go(func() { s.publish(kind, p) })
+	}
+	s.awaitTraffic()
+	return s
+}
+
+func (s *liveStream) locked(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (s *liveStream) subscribeConfig(shard uint32) client.SubscribeConfig {
+	return client.SubscribeConfig{
+		Shard: shard, Start: client.Earliest(), ResumeTimeout: waitTimeout, SkipLost: true,
+		OnLost: func(err error) {
+			if s.undisturbed {
+				s.fail(fmt.Errorf("the subscription to shard %d was interrupted: %w", shard, err))
+			}
+		},
+		OnGap: func(from, to uint64) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if s.lastGap = len(s.records); !s.mayLose {
+				s.fail(fmt.Errorf("shard %d lost offsets %d to %d", shard, from, to))
+			}
+		},
+	}
+}
+
+func (s *liveStream) followShards(cl *client.Client, known uint32) {
+	for sub, err := range cl.FollowShards(s.ctx, streamOf(s.name), known, s.subscribeConfig) {
+		if err != nil {
+			s.locked(func() {
+				if !s.deleting {
+					s.fail(fmt.Errorf("follow shards: %w", err))
+				}
+			})
+			return
+		}
+		s.reading.Go(func() { s.read(sub) })
+	}
+}
+
+func (s *liveStream) publish(kind string, p *client.Publisher) {
+	for n := 0; s.c.pause(s.ctx, s.c.interval(20*time.Millisecond)); n++ {
+		select {
+		case <-s.quit:
+			return
+		default:
+		}
+		burst := map[*liveRecord]*client.Pending{}
+		for range 6 {
+			r, key := s.newRecord(kind, n)
+			if pending, err := p.Publish(s.ctx, client.Message{Key: key, Payload: key}); err == nil {
+				burst[r] = pending
+			} else if !s.settle(r, err) {
+				return
+			}
+		}
+		for r, pending := range burst {
+			if _, err := pending.Wait(s.ctx); !s.settle(r, err) {
+				return
+			}
+		}
+	}
+}
+
+func (s *liveStream) newRecord(kind string, burst int) (*liveRecord, []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &liveRecord{kind: kind, number: len(s.records) + 1, burst: burst}
+	key := fmt.Sprintf("%s-%d-%p", kind, r.number, s) // distinct from the records of a deleted stream
+	s.records[key] = r
+	return r, []byte(key)
+}
+
+// settle stores the outcome of a publish and reports whether the publisher continues.
+func (s *liveStream) settle(r *liveRecord, err error) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	unknown := errors.Is(err, client.ErrOutcomeUnknown)
+	switch {
+	case err == nil:
+		r.acked = r.kind != "unacked" || s.undisturbed
+	case s.deleting && (r.kind == "unacked" || r.kind == "idempotent"):
+	case s.deleting && isNotFound(err):
+		s.ended++
+		return false
+	case s.mayLose && errors.As(err, new(*client.RefusedError)):
+	case s.undisturbed, r.kind == "idempotent", !unknown && !errors.Is(err, client.ErrRetryable):
+		s.fail(fmt.Errorf("%s publisher: %w", r.kind, err))
+		return false
+	default:
+		r.rejected = !unknown && r.kind != "unacked"
+	}
+	return true
+}
+
+func isNotFound(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Code == wire.CodeNotFound
+}
+
+func (s *liveStream) read(sub *client.Subscription) {
+	defer sub.Close()
+	for {
+		e, err := sub.Next(s.ctx)
+		s.locked(func() {
+			if s.deleting && (errors.Is(err, io.EOF) || isNotFound(err)) {
+				s.ended++
+				return
+			}
+			if err == nil {
+				err = s.deliver(sub.Shard(), e.Payload)
+			}
+			if err != nil {
+				s.fail(fmt.Errorf("subscriber of shard %d: %w", sub.Shard(), err))
+			}
+		})
+		if err != nil {
+			return
+		}
+	}
+}
+
+func (s *liveStream) deliver(shard uint32, key []byte) error {
+	r := s.records[string(key)]
+	switch {
+	case r == nil:
+		return fmt.Errorf("%s was never published", key)
+	case r.delivered && (!s.mayLose || r.kind != "idempotent"): // producer state is lost with the records
+		return fmt.Errorf("%s is duplicated", key)
+	case !slices.ContainsFunc(s.counts, func(n uint32) bool { return wire.ShardOf(key, true, n, wire.RoutingModulo) == shard }):
+		return fmt.Errorf("%s is in the wrong shard for every count in %v", key, s.counts)
+	}
+	path := recordPath{r.kind, shard}
+	if r.kind == "idempotent" && !s.mayLose && r.number < s.newest[path] && !s.rerouted(r, key, shard) {
+		return fmt.Errorf("%s follows record %d", key, s.newest[path])
+	}
+	r.delivered, s.newest[path] = true, max(r.number, s.newest[path])
+	return nil
+}
+
+// rerouted reports whether an addition explains why r follows a newer record: r was in flight to another shard, and its
+// key moved to this existing one. Each addition can explain one burst.
+func (s *liveStream) rerouted(r *liveRecord, key []byte, shard uint32) bool {
+	s.lateBursts[r.burst] = true
+	return len(s.lateBursts) < len(s.counts) && slices.ContainsFunc(s.counts[:len(s.counts)-1], func(n uint32) bool {
+		return shard < n && wire.ShardOf(key, true, n, wire.RoutingModulo) != shard
+	})
+}
+
+// await polls check, with the lock held, until it returns nil.
+func (s *liveStream) await(check func() error) {
+	s.c.t.Helper()
+	testkit.Retry(s.c.t, s.name, 10*time.Millisecond, func(context.Context) (err error) {
+		if s.ctx.Err() == nil {
+			s.locked(func() { err = check() })
+		}
+		return err
+	})
+	if err := context.Cause(s.ctx); err != nil {
+		s.c.t.Fatalf("%s: %v", s.name, err)
+	}
+}
+
+// awaitTraffic waits until every shard delivers a new record of every publisher.
+func (s *liveStream) awaitTraffic() {
+	s.c.t.Helper()
+	var published int
+	s.locked(func() { published = len(s.records) })
+	s.await(func() error {
+		for shard := range slices.Max(s.counts) {
+			for kind := range publisherKinds {
+				if s.newest[recordPath{kind, shard}] <= published {
+					return fmt.Errorf("shard %d delivers nothing from the %s publisher", shard, kind)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// finish stops the clients and checks the outcome of every publish.
+func (s *liveStream) finish() {
+	s.c.t.Helper()
+	s.awaitTraffic()
+	close(s.quit)
+	s.publishing.Wait()
+	s.await(func() error {
+		for key, r := range s.records {
+			if r.acked && !r.delivered && r.number > s.lastGap || r.rejected && r.delivered {
+				return fmt.Errorf("%s: %+v", key, *r)
+			}
+		}
+		return nil
+	})
+	s.stop()
+}
+
+// awaitDeletion waits until the clients have learned that the stream is deleted. An unacknowledged publisher receives no
+// response, and an idempotent one retries not_found until its timeout.
+func (s *liveStream) awaitDeletion() {
+	s.c.t.Helper()
+	s.await(func() error {
+		if want := int(slices.Max(s.counts)) + len([]string{"plain", "batched"}); s.ended != want {
+			return fmt.Errorf("%d of %d clients learned of the deletion", s.ended, want)
+		}
+		return nil
+	})
+	s.stop()
+}
+
+func (s *liveStream) stop() {
+	s.fail(nil)
+	s.publishing.Wait()
+	s.reading.Wait()
+	_ = s.client.Close() // ends the retries
+}

@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# suite: chaos waits 32 Brokers that are killed, paused and partitioned under load (CHAOS_FOR=20m adds seeds)
+# suite: memory soak 20 Overload in 512 MiB cgroups (OVERLOAD_FOR=25s)
+# suite: stalled soak 30 Stalled subscribers of every protocol in a 512 MiB cgroup (STALLED=6000, CASES=regexp)
+# suite: ageing soak 45 State at its limits in 512 MiB cgroups (OMIT lists the steps to skip, by default four slow ones)
+set -euo pipefail
+: "${SUITE:?run this with make suite}"
+
+if [ -n "${FELIX_SOAK:-}" ]; then
+	: "${OVERLOAD_FOR:=2m}" "${OMIT=}"
+	[ "$SUITE" != chaos ] || export CHAOS_FOR=${CHAOS_FOR:-20m}
+fi
+run() { RACE=0 TEST_FORMAT=${TEST_FORMAT:-standard-verbose} hack/test.sh -tags chaos -count=1 ./test/process "$@"; }
+
+case $SUITE in
+chaos)
+	hack/need.sh postgres
+	[ -z "${CHAOS_FOR:-}" ] || : "${CHAOS_TIMEOUT:=120m}"
+	TEST_FORMAT=${TEST_FORMAT:-testname} run -timeout "${CHAOS_TIMEOUT:-28m}" "$@"
+	;;
+memory) FELIX_OVERLOAD_FOR=${OVERLOAD_FOR:-25s} run -timeout 19m -run TestOverloadUnderMemoryLimit "$@" ;;
+stalled) FELIX_STALLED_SUBSCRIBERS=${STALLED:-6000} run -timeout 29m -run "TestStalledSubscribersUnderMemoryLimit/(${CASES:-.})" "$@" ;;
+ageing)
+	hack/need.sh postgres
+	FELIX_AGEING=1 FELIX_AGEING_OMIT=${OMIT-removed brokers,term history,tombstones,shard additions} \
+		run -timeout 44m -run TestAgeingUnderMemoryLimit "$@"
+	;;
+esac

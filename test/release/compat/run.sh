@@ -1,0 +1,13 @@
+#!/usr/bin/env bash
+# suite: compat clusters 40 APIs, stored data and cluster upgrades of the released commits
+# suite: clients-upgrade soak 30 The Python and Rust clients against mixed-version clusters
+set -euo pipefail
+: "${SUITE:?run this with make suite}"
+
+make bin/felix
+hack/need.sh postgres
+export RACE=0
+case $SUITE in
+compat) hack/test.sh -tags compat -count=1 -parallel 4 -timeout 35m ./test/release/compat/... "$@" ;;
+clients-upgrade) hack/test.sh -tags compat,conformance -count=1 -timeout 28m -run PublishedClients ./test/release/compat "$@" ;;
+esac
