@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/keytable"
 )
@@ -51,7 +52,10 @@ func (f *sealFixture) verify(s session) {
 	api, name := s.d.admin(), s.d.name(f.stream.Name)
 	st, err := api.Stream(s.Context(), name)
 	testkit.Must(s, err)
-	page, err := api.ReadLog(s.Context(), admin.ShardRef{Name: name, Incarnation: st.Incarnation, PageVersion: admin.StoredPages, MaxBytes: 1}, 0)
+	// The cluster balances the added shards. During a move, the admin API asks its caller to repeat a read, as a mirror does.
+	page, err := adminretry.Do(s.Context(), func(ctx context.Context) (admin.LogPage, error) {
+		return api.ReadLog(ctx, admin.ShardRef{Name: name, Incarnation: st.Incarnation, PageVersion: admin.StoredPages, MaxBytes: 1}, 0)
+	})
 	testkit.Must(s, err)
 	s.equal(f.stream.Name+": sealed epoch of shard 0", page.SealedEpoch, f.additions)
 }
