@@ -5,6 +5,9 @@ set -euo pipefail
 cd "$(dirname "$0")"
 module=../../broker/internal/protocol/httpapi/felix.js
 
+# GNU tsort fails on a cycle, and names its modules. Type imports count too.
+grep -o 'from "\./[a-z]*' src/*.ts | sed 's|^src/||; s|\.ts:from "\./| |' | tsort >/dev/null
+
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-js.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 tsc --outDir "$work/types"

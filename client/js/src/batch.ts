@@ -1,6 +1,6 @@
 import { concat, parseExact, toBytes, toText } from "./encoding.js";
 import type { Request } from "./socket.js";
-import type { Receipt } from "./stream.js";
+import type { Receipt } from "./types.js";
 
 /** @internal A record to publish, without its key. */
 export interface OutgoingRecord {

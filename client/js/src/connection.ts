@@ -1,7 +1,7 @@
-import type { ClientOptions } from "./client.js";
 import { asError, clientError, FelixError } from "./errors.js";
 import { Socket } from "./socket.js";
 import { claimsOf, fetchToken, renewalDelay } from "./token.js";
+import type { ClientOptions } from "./types.js";
 import { backoff, Condition, until } from "./wait.js";
 
 const CONNECT_TIMEOUT_MS = 15_000;

@@ -4,7 +4,7 @@ import { type Bytes, query, toText } from "./encoding.js";
 import { PublishQueue } from "./publishqueue.js";
 import type { Operation, Requester } from "./requests.js";
 import { type ShardCount, ShardCounts } from "./shards.js";
-import type { Receipt } from "./stream.js";
+import type { Receipt } from "./types.js";
 
 /** @internal Passes each publish to the queue of its stream and key. A queue exists only while it has records. */
 export class Publisher {

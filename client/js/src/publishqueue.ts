@@ -3,7 +3,7 @@ import type { Connection } from "./connection.js";
 import { asError, clientError, FelixError } from "./errors.js";
 import { isRetryable, type Operation } from "./requests.js";
 import type { Call, Socket } from "./socket.js";
-import type { Receipt } from "./stream.js";
+import type { Receipt } from "./types.js";
 import { backoff, Condition, until } from "./wait.js";
 
 const MAX_BATCH_RECORDS = 1024;

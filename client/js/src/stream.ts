@@ -3,6 +3,7 @@ import { type Bytes, type Content, contentOf, percentEncode, query, toBytes } fr
 import { checkOptions, FOLLOW_OPTIONS } from "./options.js";
 import type { Publisher } from "./publisher.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
+import type { Receipt } from "./types.js";
 
 export interface StreamRecord {
   type: "record";
@@ -58,13 +59,6 @@ export interface PublishOptions {
   tombstone?: boolean | undefined;
   /** Fails the publish with the code `aborted`. The error has the class `outcome_unknown` if the record may be stored. */
   signal?: AbortSignal | undefined;
-}
-
-export interface Receipt {
-  shard: number;
-  offset: bigint;
-  /** Whether an earlier attempt or publish had stored this message ID. `offset` is then the original's. */
-  duplicate: boolean;
 }
 
 interface RecordBody {

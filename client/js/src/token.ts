@@ -1,6 +1,6 @@
-import type { ClientOptions } from "./client.js";
 import { fromBase64, toText } from "./encoding.js";
 import { clientError } from "./errors.js";
+import type { ClientOptions } from "./types.js";
 import { until } from "./wait.js";
 
 const CALLBACK_TIMEOUT_MS = 15_000;

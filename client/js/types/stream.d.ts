@@ -1,5 +1,6 @@
 import { type Bytes, type Content } from "./encoding.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
+import type { Receipt } from "./types.js";
 export interface StreamRecord {
     type: "record";
     shard: number;
@@ -49,12 +50,6 @@ export interface PublishOptions {
     tombstone?: boolean | undefined;
     /** Fails the publish with the code `aborted`. The error has the class `outcome_unknown` if the record may be stored. */
     signal?: AbortSignal | undefined;
-}
-export interface Receipt {
-    shard: number;
-    offset: bigint;
-    /** Whether an earlier attempt or publish had stored this message ID. `offset` is then the original's. */
-    duplicate: boolean;
 }
 /** A stream. Get one from `Client.stream`. */
 export declare class Stream {
