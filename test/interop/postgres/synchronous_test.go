@@ -91,6 +91,9 @@ func TestSynchronousStandbyIsDown(t *testing.T) {
 			if n := countRows(t, c, "felix.records"); n != 1 {
 				t.Errorf("after the broker's restart: got %d visible records, want 1", n)
 			}
+			if err := b.Admin().DeleteStream(bounded(t), nameOf(orders)); !strings.Contains(fmt.Sprint(err), "was not deleted") {
+				t.Fatalf("delete the stream: got %v, want a refusal", err)
+			}
 
 			testkit.Must(t, standby.server.Run(bounded(t)))
 			testkit.Eventually(t, "the commits finish", func() bool { return countRows(t, c, writers) == 0 })
@@ -100,6 +103,7 @@ func TestSynchronousStandbyIsDown(t *testing.T) {
 				}
 			}
 			b.publishWithRetry("resumed")
+			testkit.Must(t, b.Admin().DeleteStream(bounded(t), nameOf(orders)))
 		})
 	}
 }

@@ -43,6 +43,11 @@ type Stream interface {
 	Close() error
 }
 
+// DeleteChecker is a Stream that can refuse its deletion before that begins. CheckDelete may be called at any time.
+type DeleteChecker interface {
+	CheckDelete(ctx context.Context) error
+}
+
 // Status describes one shard as this broker sees it.
 type Status struct {
 	// Shard is the local copy, which may be a follower. It is nil if there is none.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 )
 
@@ -110,6 +111,9 @@ func (r *Registry) Step(ctx context.Context, e *catalog.Entry, only catalog.Cond
 // deleteGrace.
 func (r *Registry) Delete(ctx context.Context, name catalog.Name, only catalog.Condition) error {
 	return r.runChange(ctx, func(ctx context.Context) error {
+		if err := r.checkDelete(ctx, name, only); err != nil {
+			return err
+		}
 		err := r.cfg.Store.Delete(ctx, name, only)
 		if r.Get(name) != nil && (err == nil || r.cfg.Cluster == nil) {
 			// Remove the stream, or serve it again if the deletion failed. The queue retries a failed reconcile.
@@ -117,6 +121,16 @@ func (r *Registry) Delete(ctx context.Context, name catalog.Name, only catalog.C
 		}
 		return err
 	})
+}
+
+// checkDelete asks the stream's backend whether a deletion may begin. The store reports a missing or different stream.
+func (r *Registry) checkDelete(ctx context.Context, name catalog.Name, only catalog.Condition) error {
+	if s := r.Get(name); s != nil && !s.Entry.Deleting && only.Holds(s.Entry) == nil {
+		if checker, ok := s.backend.(backend.DeleteChecker); ok {
+			return checker.CheckDelete(ctx)
+		}
+	}
+	return nil
 }
 
 // awaitChange waits for a stored change to take effect. Outside a cluster it returns the error of the reconcile. In a

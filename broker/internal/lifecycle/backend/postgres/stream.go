@@ -17,6 +17,9 @@ import (
 // After that, they query the database themselves.
 const leaderSealWait = 5 * time.Second
 
+// standbyCheckTimeout limits what an unresponsive database adds to the duration of a deletion.
+const standbyCheckTimeout = 2 * time.Second
+
 // errAwaitingLeaderSeal causes the reconciler to call Seal again.
 var errAwaitingLeaderSeal = errors.New("waiting for the metadata leader to report the stream's final offset")
 
@@ -80,6 +83,18 @@ func (s *databaseStream) Status(int) backend.Status {
 		return backend.Status{Shard: k, Handle: d, Route: route.State{Local: k.Shard}}
 	}
 	return backend.Status{Problem: d.Problem(), Handle: d, Route: notReady}
+}
+
+// CheckDelete implements backend.DeleteChecker. If Seal cannot commit, a recreated stream skips what applications have
+// appended in between. A database that does not respond may be gone permanently, so it does not prevent the deletion.
+func (s *databaseStream) CheckDelete(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, standbyCheckTimeout)
+	defer cancel()
+	if d := s.shard.Load(); d != nil && d.AwaitsStandby(ctx) {
+		return backend.NotReady("the stream was not deleted, because its database cannot finish commits; "+
+			"try again when the synchronous standby is back", nil)
+	}
+	return nil
 }
 
 // Seal implements backend.Stream. Each query for the final offset consumes an offset in the database. In a cluster,
