@@ -112,7 +112,7 @@ func (d *database) check(ctx context.Context, files *reload.Value[*pool]) error 
 // switchPool creates a pool for src and installs it. An existing pool is replaced only if the new pool passes a health
 // check.
 func (d *database) switchPool(ctx context.Context, src dsnSource) (*pool, error) {
-	next, err := d.cfg.newPool(src, func() { sleep.Wake(d.poolChanged) })
+	next, err := d.cfg.newPool(src, d.log, func() { sleep.Wake(d.poolChanged) })
 	if err != nil {
 		return nil, err
 	}

@@ -61,11 +61,11 @@ func TestConnectionShares(t *testing.T) {
 func TestLibpqOptions(t *testing.T) {
 	for options, want := range map[string]string{
 		"keepalives=0 keepalives_idle=1 keepalives_interval=2 keepalives_count=3": "",
-		"gssencmode=prefer sslcompression=1":                                      "",
-		"gssencmode=require":                                                      "sslmode=verify-full",
-		"hostaddr=secret":                                                         "in host",
-		"sslcrl=secret":                                                           "revoked",
-		"keepalives_idle=secret":                                                  "keepalives_idle must be an integer",
+		"gssencmode=prefer sslcompression=1 client_encoding=auto":                 "",
+		"gssencmode=require":     "sslmode=verify-full",
+		"hostaddr=secret":        "in host",
+		"sslcrl=secret":          "revoked",
+		"keepalives_idle=secret": "keepalives_idle must be an integer",
 	} {
 		cfg, err := parseDSN("host=db " + options)
 		if want == "" && (err != nil || len(cfg.ConnConfig.RuntimeParams) != 1) {

@@ -46,6 +46,9 @@ func applyLibpqOptions(cfg *pgx.ConnConfig) error {
 			return fmt.Errorf("pglog: the connection string's setting of %s is not supported: %s", o.name, o.remedy)
 		}
 	}
+	if cfg.RuntimeParams["client_encoding"] == "auto" { // libpq resolves it from the locale, and the server rejects it
+		take("client_encoding")
+	}
 	var err error
 	number := func(name, fallback string) int {
 		n, invalid := strconv.ParseInt(cmp.Or(take(name), fallback), 10, 32)

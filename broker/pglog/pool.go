@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,7 @@ type pool struct {
 	commitTimeout    time.Duration
 	statementTimeout time.Duration
 	settingsSQL      string
+	log              *slog.Logger
 
 	open       context.Context //nolint:containedctx // ends when the pool is closed
 	disconnect context.CancelFunc
@@ -85,7 +87,7 @@ func (c *Config) shares() (history, writes, retention int) {
 
 // newPool creates a pool that connects on first use. When a connection times out, the pool discards the others, which
 // probably lead to the same unresponsive host, and calls onTimeout.
-func (c *Config) newPool(src dsnSource, onTimeout func()) (*pool, error) {
+func (c *Config) newPool(src dsnSource, log *slog.Logger, onTimeout func()) (*pool, error) {
 	cfg, err := src.config()
 	if err != nil {
 		return nil, err
@@ -106,6 +108,7 @@ func (c *Config) newPool(src dsnSource, onTimeout func()) (*pool, error) {
 	}
 	history, writes, retention := c.shares()
 	p := &pool{
+		log:              log,
 		resetLimiter:     rate.Sometimes{Interval: minResetInterval},
 		checkTimeout:     time.Duration(len(hosts))*cfg.ConnConfig.ConnectTimeout + c.StatementTimeout,
 		commitTimeout:    cfg.ConnConfig.ConnectTimeout + c.StatementTimeout,

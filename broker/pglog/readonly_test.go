@@ -1,6 +1,7 @@
 package pglog
 
 import (
+	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -58,7 +59,7 @@ func TestConnectionToPrimaryReplacesThoseToStandby(t *testing.T) {
 		}
 	})
 	cfg := Config{}.WithDefaults()
-	p, err := cfg.newPool(dsnSource{dsn: "postgres://felix@" + l.Addr().String() + "/felix?sslmode=disable"}, func() {})
+	p, err := cfg.newPool(dsnSource{dsn: "postgres://felix@" + l.Addr().String() + "/felix?sslmode=disable"}, slog.New(slog.DiscardHandler), func() {})
 	testkit.Must(t, err)
 	defer p.Close()
 

@@ -116,7 +116,9 @@ func (tx *transaction) commit(ctx context.Context, lock int64) error {
 // The commit keeps its connection meanwhile. A server process that waits for a standby does not notice a disconnect, so
 // each replacement connection would add a process.
 func (p *pool) awaitOverdue(ctx context.Context, lock int64) {
-	p.overdue.Add(1)
+	if p.overdue.Add(1) == 1 {
+		p.log.Warn("a database commit has not finished; publishes are rejected until it does; check the synchronous standby")
+	}
 	defer p.overdue.Add(-1)
 	for {
 		var ended bool
