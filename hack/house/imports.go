@@ -7,16 +7,28 @@ import (
 	"strings"
 )
 
-// leafPackages lists the packages that import no Felix package except each other, so every layer may import them.
+// leafPackages lists the packages above the lowest layer that import only that layer and each other.
 var leafPackages = []string{
-	"internal/base/certs", "internal/base/codec", "internal/text/flagparse", "internal/base/fragmentation", "internal/format/groupformat", "internal/rules/grouppolicy", "internal/base/iolock",
-	"internal/base/kernelmem", "internal/base/logvalue", "internal/format/mirrorstatus", "internal/rules/oidcrule", "internal/text/parse", "internal/transport/prefetch", "internal/base/rafttrace",
-	"internal/rules/offsetgap", "internal/base/reload", "internal/base/sleep", "internal/transport/sockerr", "internal/text/term", "internal/text/usertext", "internal/text/yamlfile",
+	"internal/format/groupformat", "internal/format/mirrorstatus", "internal/rules/grouppolicy", "internal/rules/oidcrule", "internal/rules/offsetgap",
+}
+
+// isLeaf reports whether every package may import a component.
+func (c component) isLeaf() bool {
+	return c.layer == len(layers)-1 || slices.Contains(leafPackages, c.path)
+}
+
+// toolImports lists what the felix command and its libraries may import. They use brokers only through package broker,
+// the admin client and the Go client. They also read logs and generate keys offline.
+var toolImports = []string{
+	"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs",
+	"broker/wal", "broker/wire", "client", "internal/cli/bench", "internal/cli/steering", "internal/cli/demo", "internal/cli/devcluster",
+	"internal/cli/settings", "internal/copy/", "internal/format/", "internal/format/inventory", "internal/format/logpage", "internal/format/statelog",
+	"internal/rules/", "internal/transport",
 }
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.
 var allowedPackages = map[string][]string{
-	"client":              {"internal/transport/framezip", "broker/wire", "broker/wire/frameio", "broker/udp", "internal/transport/freeport", "internal/transport/multiplex", "internal/rules/shardplan", "internal/transport"},
+	"client":              {"broker/wire", "broker/wire/frameio", "broker/udp", "internal/rules/shardplan", "internal/transport"},
 	"broker/wire/frameio": {"broker/wire"},
 	"broker/vfs/faultfs":  {"broker/vfs"},
 	"broker/wire":         {},
@@ -25,10 +37,10 @@ var allowedPackages = map[string][]string{
 	"broker/auth":         {"broker/vfs", "broker/internal/base/ttlcache"},
 	"broker/bufpool":      {},
 	"broker/metrics":      {},
-	// The felix command uses brokers only through package broker, the admin client and the Go client. It also reads
-	// logs and generates keys offline.
-	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/transport/freeport", "internal/format/logpage", "internal/rules/shardplan", "internal/format/shardstate", "internal/format/statelog", "internal/format/inventory", "broker/wal", "internal/base/buildinfo", "internal/cli/steering", "internal/transport"},
-	"broker/placement": {"broker/catalog"},
+	"cmd/felix":           append([]string{"internal/cli/felix"}, toolImports...),
+	"internal/cli/":       toolImports,
+	"internal/copy/":      toolImports,
+	"broker/placement":    {"broker/catalog"},
 
 	"felixtest": {"broker", "broker/admin", "broker/auth", "broker/vfs", "client"},
 
@@ -43,8 +55,9 @@ var allowedPackages = map[string][]string{
 	"controllers/":          controllerImports,
 	"controllers":           append([]string{"controllers/felixbroker", "controllers/felixstream"}, controllerImports...),
 	"cmd/felix-operator":    {"api/v1alpha1", "controllers"},
+	"cmd/kubectl-felix":     {"internal/cli/kubectl"},
 	// The plugin uses the operator's object names, CA and volume checks, and the public clients. It embeds felix pub and sub.
-	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "controllers/pki", "controllers/plan", "internal/base/buildinfo", "internal/cli/steering"},
+	"internal/cli/kubectl": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "controllers/desired", "controllers/pki", "controllers/plan", "internal/cli/felix", "internal/cli/settings", "internal/cli/steering"},
 }
 
 // controllerImports lists the packages that a controller may import.
@@ -166,16 +179,16 @@ func importViolation(from component, imported string, standard map[string]bool) 
 		}
 		return fmt.Sprintf("%s may import only the external modules %v", from.path, allowed)
 	}
-	if slices.Contains(leafPackages, target) {
+	to := componentOf(target)
+	if to.isLeaf() {
 		return ""
 	}
-	to := componentOf(target)
 	allowed, restricted := allowedPackages[from.path]
 	if !restricted {
 		allowed, restricted = allowedPackages[from.member]
 	}
 	switch {
-	case slices.Contains(leafPackages, from.path):
+	case from.isLeaf():
 		return "a leaf package may import only other leaf packages"
 	case to.path == "":
 		return "it has no layer"
@@ -191,7 +204,7 @@ func importViolation(from component, imported string, standard map[string]bool) 
 		return fmt.Sprintf("%s is in a layer above %s", to.path, from.path)
 	case to.path == "client" && strings.HasPrefix(from.path, "broker/") && from.path != "broker/relay":
 		return "of the broker's parts, only relays use the client"
-	case restricted && !slices.Contains(allowed, to.path):
+	case restricted && !slices.Contains(allowed, to.path) && !slices.Contains(allowed, to.member):
 		return fmt.Sprintf("%s may import only the Felix packages %v", from.path, allowed)
 	}
 	return ""

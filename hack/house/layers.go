@@ -20,10 +20,12 @@ type layer struct {
 
 // layers runs from the top down. A package must not import from a higher layer.
 var layers = []layer{
-	{"Programs", "Commands, and helpers that only applications link", "cmd/ felixtest client/otelfelix", false},
+	{"Programs", "Main packages, and helpers that only applications link", "cmd/ felixtest client/otelfelix", false},
+	{"Command lines", "The commands of `felix` and `kubectl felix`, and the operations that they share", "internal/cli/", false},
+	{"Copies", "Backups and mirrors through the admin API, and reads of a stopped broker's files", "internal/copy/", false},
 	{"Operator", "Reconciles Kubernetes objects through the admin API", "controllers controllers/", false},
 	{"Wiring", "Builds a broker from a `Config`; owns start-up and shutdown", "broker", false},
-	{"Operations", "Admin operations, probes, status reports and the web console", "broker/internal/ops/ internal/cli/steering", false},
+	{"Operations", "Admin operations, probes, status reports and the web console", "broker/internal/ops/", false},
 	{"Lifecycle", "Opens, changes, moves and deletes streams", "broker/internal/lifecycle/", false},
 	{"Listeners", "Sockets, TLS and connection limits", "broker/server", false},
 	{"Protocols", "The framing of each client protocol", "broker/internal/protocol/", true},
@@ -37,9 +39,11 @@ var layers = []layer{
 		"broker/catalog broker/peer broker/peer/faultnet broker/peer/pki broker/seglog broker/wal client internal/format/inventory internal/format/logpage internal/format/statelog", false,
 	},
 	{
-		"Base", "Encodings, sockets, files, memory budgets, metrics and CRD types",
-		"api/v1alpha1 broker/bufpool broker/metrics broker/udp broker/vfs broker/vfs/faultfs broker/wire broker/wire/frameio broker/internal/base/ internal/", false,
+		"Base", "Encodings, shared rules, sockets, files, memory budgets, metrics and CRD types",
+		"api/v1alpha1 broker/bufpool broker/metrics broker/udp broker/vfs broker/vfs/faultfs broker/wire broker/wire/frameio broker/internal/base/ " +
+			"internal/format/ internal/rules/ internal/transport", false,
 	},
+	{"Utilities", "Locks, timers, certificates, and the parsing and printing of users' text", "internal/base/ internal/text/", false},
 }
 
 // siblingImports has the exceptions to layer.separate. A WebSocket carries HTTP requests.
@@ -66,7 +70,7 @@ func componentOf(path string) (c component) {
 	return c
 }
 
-// layerTable returns the table of the architecture page. It expands the directories under broker/internal to the
+// layerTable returns the table of the architecture page. It expands the internal directories to the
 // components of the given packages.
 func layerTable(packages []string) string {
 	var table strings.Builder
@@ -81,7 +85,7 @@ func layerTable(packages []string) string {
 					children = append(children, strings.TrimPrefix(p, member))
 				}
 			}
-			if len(children) > 0 && strings.HasPrefix(member, "broker/") {
+			if len(children) > 0 && strings.Contains(member, "internal/") {
 				cells = append(cells, fmt.Sprintf("`%s` (%s)", member, strings.Join(children, ", ")))
 			} else if !slices.ContainsFunc(members, func(parent string) bool { return strings.HasPrefix(member, parent+"/") }) {
 				cells = append(cells, "`"+member+"`")

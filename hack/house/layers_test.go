@@ -59,6 +59,14 @@ func TestLayerViolations(t *testing.T) {
 			want: []string{"broker/internal/misc: has no layer: move it to a layer's directory"},
 		},
 		{
+			name: "shared package without a layer", from: "internal/misc", imports: []string{"io"},
+			want: []string{"internal/misc: has no layer: move it to a layer's directory"},
+		},
+		{
+			name: "library imports a command line", from: "internal/copy/backup", imports: []string{module + "/internal/cli/settings"},
+			want: []string{"internal/copy/backup imports internal/cli/settings: internal/cli/settings is in a layer above internal/copy/backup"},
+		},
+		{
 			name: "up", from: "broker/stream", imports: []string{module + "/broker/egress"},
 			want: []string{"broker/stream imports broker/egress: broker/egress is in a layer above broker/stream"},
 		},

@@ -21,7 +21,7 @@ func TestLocks(t *testing.T) {
 		}
 		documented[name] = true
 	}
-	for _, p := range list(t, "./broker/...", "./client/...", "./cmd/...", "./controllers/...", "./internal/base/background", "./internal/base/reload", "./internal/format/shardstate", "./internal/format/statelog", "./internal/text/term", "./internal/transport/...") {
+	for _, p := range list(t, "./broker/...", "./client/...", "./cmd/...", "./internal/cli/...", "./internal/copy/...", "./controllers/...", "./internal/base/background", "./internal/base/reload", "./internal/format/shardstate", "./internal/format/statelog", "./internal/text/term", "./internal/transport/...") {
 		folder, err := filepath.Rel(root(t), p.Dir)
 		if err != nil {
 			t.Fatal(err)

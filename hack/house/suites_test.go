@@ -12,7 +12,7 @@ import (
 // The long suite repeats only the tests that testkit has seen, so a direct call would keep a case out of CI.
 func TestShortRunsGoThroughTestkit(t *testing.T) {
 	got := string(command(t, "git", "grep", "--untracked", "-l", `testing[.]Short(`, "--", "*.go"))
-	if want := "internal/testkit/marks.go\ntest/postgres/main_test.go\n"; got != want {
+	if want := "internal/testkit/marks.go\ntest/interop/postgres/main_test.go\n"; got != want {
 		t.Errorf("files that check -short instead of calling testkit.Long or testkit.Short: got %q, want %q", got, want)
 	}
 }
