@@ -97,7 +97,7 @@ linters:
 
         product:
           list-mode: lax
-          files: ["$all", "!$test", "!**/test/**", "!**/hack/**", "!**/internal/testkit/**", "!**/felixtest/**"]
+          files: ["$all", "!$test", "!**/test/**", "!**/hack/**", "!**/internal/testkit/**", "!**/brokertest/**", "!**/felixtest/**"]
           deny:
             - { pkg: "log$", desc: "use log/slog, passed in" }
             - { pkg: "testing", desc: "it is for tests" }
@@ -117,7 +117,7 @@ linters:
       - path: _test\.go
         linters: [errcheck]
         source: (?i)close\(
-      - path: ^(test|internal/testkit/(history|keymodel|proc))/
+      - path: ^(test|broker/internal/brokertest|internal/testkit/(history|keymodel|proc))/
         linters: [gosec, noctx, unparam]
 
 issues:

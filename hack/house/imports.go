@@ -100,6 +100,7 @@ var testOnlyPackages = []string{
 	module + "/felixtest",
 	module + "/cmd/felix/backuptest",
 	module + "/internal/testkit",
+	module + "/broker/internal/brokertest",
 	module + "/broker/vfs/faultfs",
 	module + "/broker/peer/faultnet",
 	module + "/controllers/fleet/fleettest",
@@ -136,10 +137,10 @@ func layerViolations(packages []pkg, standard map[string]bool) []string {
 	return violations
 }
 
-// isLayered reports whether a package's imports are checked. Those under test/, hack/ and internal/testkit/
-// are not.
+// isLayered reports whether a package's imports are checked. Those under test/ and hack/, and the shared
+// fixtures, are not.
 func isLayered(path string) bool {
-	if strings.HasPrefix(path+"/", "internal/testkit/") {
+	if strings.HasPrefix(path+"/", "internal/testkit/") || strings.HasPrefix(path+"/", "broker/internal/brokertest/") {
 		return false
 	}
 	first, _, _ := strings.Cut(path, "/")

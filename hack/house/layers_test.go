@@ -41,6 +41,7 @@ func TestLayerViolations(t *testing.T) {
 		{name: "assembly", from: "broker", imports: []string{module + "/broker/server", module + "/broker/admin"}},
 		{name: "tests and tools are free", from: "test/process", imports: []string{module + "/broker/server", "testing"}},
 		{name: "somebody else's module", from: "client", imports: []string{"github.com/quic-go/quic-go"}},
+		{name: "broker fixtures are exempt", from: "broker/internal/brokertest", imports: []string{module + "/broker", "testing"}},
 		{name: "test kit is exempt", from: "internal/testkit/simcluster", imports: []string{module + "/broker", "testing"}},
 		{name: "leaf imports a leaf", from: "internal/base/reload", imports: []string{"io", module + "/internal/base/iolock"}},
 		{

@@ -39,7 +39,7 @@ func TestPackagesHaveDocComments(t *testing.T) {
 func TestPackagesCheckGoroutineLeaks(t *testing.T) {
 	testkit.Long(t)
 	for _, p := range list(t, "./broker/...", "./client/...", "./controllers/...") {
-		if !startsGoroutines(t, p) {
+		if !isLayered(strings.TrimPrefix(p.ImportPath, module+"/")) || !startsGoroutines(t, p) {
 			continue
 		}
 		found := false

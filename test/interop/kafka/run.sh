@@ -17,7 +17,7 @@ case $SUITE in
 kafka)
 	hack/need.sh kcat
 	hack/test.sh -tags kafka -count=1 -timeout 4m ./test/interop/kafka "$@"
-	hack/test.sh -tags synctests -count=1 -timeout 2m -run TestFranzGroup ./broker/internal/protocol/kafka/brokertest "$@"
+	hack/test.sh -tags synctests -count=1 -timeout 2m -run TestFranzGroup ./broker/internal/brokertest/clients "$@"
 	;;
 kafka-compare)
 	hack/need.sh kcat

@@ -59,12 +59,12 @@ var bugs = []bug{
 		"if BUG { return uint64(murmur2(key)) }; ${0}",
 	},
 	{
-		"copy-hides-hole", scripted("broker", "TestCopyReportsAHoleBeforeItsFirstOffset"), "internal/rules/shardplan/holes.go",
+		"copy-hides-hole", scripted("broker/internal/brokertest/clients", "TestCopyReportsAHoleBeforeItsFirstOffset"), "internal/rules/shardplan/holes.go",
 		"d.GroupIncarnation != d.Incarnation",
 		"${0} && !BUG",
 	},
 	{
-		"merge-blocks-publishers", scripted("broker", "TestMergedReplayDoesNotBlockThePublishersOfAnotherShard"), "client/subscribeall_pause.go",
+		"merge-blocks-publishers", scripted("broker/internal/brokertest/clients", "TestMergedReplayDoesNotBlockThePublishersOfAnotherShard"), "client/subscribeall_pause.go",
 		"d.Persistent",
 		"${0} && !BUG",
 	},

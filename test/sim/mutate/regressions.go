@@ -40,25 +40,25 @@ var regressions = []bug{
 	},
 	{
 		"unchecked-tombstone-expires",
-		scripted("broker", "TestUnavailableShardPostponesOnlyThePurge"), "broker/internal/base/compaction/decide.go",
+		scripted("broker/internal/brokertest/clients", "TestUnavailableShardPostponesOnlyThePurge"), "broker/internal/base/compaction/decide.go",
 		"p.Checked == nil",
 		"${0} || BUG",
 	},
 	{
 		"search-misses-value-in-flight",
-		scripted("broker", "TestTombstoneStaysForAValueInFlight"), "broker/internal/ops/adminapi/values.go",
+		scripted("broker/internal/brokertest/clients", "TestTombstoneStaysForAValueInFlight"), "broker/internal/ops/adminapi/values.go",
 		"result, err := s.Execute(ctx, shardstate.BarrierCommand())",
 		"if BUG { return s.Mark(), nil }; ${0}",
 	},
 	{
 		"verify-counts-released-tombstones",
-		scripted("broker", "TestReplicasAgreeOnKeptTombstones"), "broker/replica/digest.go",
+		scripted("broker/internal/brokertest/clients", "TestReplicasAgreeOnKeptTombstones"), "broker/replica/digest.go",
 		"h.Next < h.purged",
 		"${0} && !BUG",
 	},
 	{
 		"full-follower-evicts",
-		scripted("broker", "TestFollowerWithAFullDiskEvictsNothing"), "broker/internal/lifecycle/cleaner/sizelimit.go",
+		scripted("broker/internal/brokertest/storage", "TestFollowerWithAFullDiskEvictsNothing"), "broker/internal/lifecycle/cleaner/sizelimit.go",
 		"case !s.leads",
 		"${0} && !BUG",
 	},
@@ -88,7 +88,7 @@ var regressions = []bug{
 	},
 	{
 		"uncleaned-leader-serves-deleted-value",
-		scripted("broker", "TestLeaderThatMissedPassesServesNoDeletedValue"), "broker/stream/horizon.go",
+		scripted("broker/internal/brokertest/storage", "TestLeaderThatMissedPassesServesNoDeletedValue"), "broker/stream/horizon.go",
 		"s.Cleaned() >= due",
 		"${0} || BUG",
 	},

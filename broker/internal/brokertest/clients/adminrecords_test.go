@@ -1,0 +1,43 @@
+package clients
+
+import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/brokertest"
+	"felix.dev/felix/broker/internal/ops/parts"
+)
+
+func TestOperatorAccessesRecordsWithoutToken(t *testing.T) {
+	b := brokertest.StartDev(t, t.TempDir())
+	mux := http.NewServeMux()
+	mux.HandleFunc("/v1/streams/{tenant}/", func(w http.ResponseWriter, r *http.Request) {
+		if err := parts.Of(b.Broker).AdminRecords(w, r, true); err != nil {
+			t.Error(err)
+		}
+	})
+	for _, step := range []struct{ method, query, body, want string }{
+		{http.MethodPost, "", "hello", `"offset":0`},
+		{http.MethodGet, "?from=earliest", "", `"payload":"hello"`},
+	} {
+		w := httptest.NewRecorder()
+		mux.ServeHTTP(w, httptest.NewRequestWithContext(brokertest.Bounded(t), step.method, "/v1/streams/dev/default/demo/records"+step.query, strings.NewReader(step.body)))
+		if !strings.Contains(w.Body.String(), step.want) {
+			t.Fatalf("%s: status %d: %s", step.method, w.Code, w.Body)
+		}
+	}
+}
+
+func TestAdminPortHonorsRequiredClientCertificates(t *testing.T) {
+	b := new(broker.Broker)
+	brokertest.ConfigOf(b).TLS.ClientCAFile = "ca.crt"
+	err := parts.Of(b).AdminRecords(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil), false)
+	if !errors.Is(err, &admin.Error{Code: admin.CodeForbidden}) {
+		t.Errorf("got %v, want forbidden", err)
+	}
+}

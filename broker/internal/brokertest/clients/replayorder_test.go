@@ -1,0 +1,198 @@
+package clients
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/brokertest"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/fieldtest"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+// wantReplay reads the stream s without a filter, in Go and over HTTP. It resumes each replay after every possible record.
+func (s *httpSite) wantReplay(want []string) {
+	s.t.Helper()
+	for n := 1; n <= len(want); n++ {
+		cfg := client.StreamConfig{SubscribeConfig: client.SubscribeConfig{Start: client.Earliest()}}
+		for _, part := range [][]string{want[:n], want[n:]} {
+			sub := brokertest.SubscribeAll(s.t, s.at.Client(), cfg)
+			wantPayloads(s.t, sub, part...)
+			cfg.Positions = sub.Positions()
+			testkit.Must(s.t, sub.Close())
+		}
+		head, id := s.follow("from", "earliest", n)
+		if rest, _ := s.follow("from", id, len(want)-n); head+rest != strings.Join(want, "") {
+			s.t.Errorf("replay over HTTP at %s: got %q and %q, want %q", s.at.Name, head, rest, want)
+		}
+	}
+}
+
+// produceInTurn stores the numbers from first on with one key, in the given shards.
+func (s *httpSite) produceInTurn(first int, shards ...uint32) {
+	for i, shard := range shards {
+		fieldtest.Produce(s.t, s.core.Client(), brokertest.StreamOf("s"), shard, "k", fmt.Sprint(first+i))
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func (s *httpSite) lastOffset(shard int) uint64 {
+	st, err := s.core.Admin().Stream(s.t.Context(), brokertest.Named("s"))
+	testkit.Must(s.t, err)
+	return st.Shards[shard].NextOffset - 1
+}
+
+// Shard 2 ends with a control record, which must not stop the merge.
+func TestReplayOrdersALateProducerAtEveryBroker(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3, brokertest.WithHTTP)
+		s := &httpSite{t: t, c: c, core: c.Members()[0]}
+		s.create("Quorum", 3)
+		s.produceInTurn(-1, 2, 2)
+		_, err := s.core.Client().Trim(t.Context(), brokertest.StreamOf("s"), client.Trim{Shard: 2, Before: s.lastOffset(2)})
+		testkit.Must(t, err)
+		s.growTo(4)
+		s.produceInTurn(1, 1, 0, 1, 0, 3)
+		time.Sleep(time.Second)
+		for _, s.at = range append(c.Members(), c.AddRelay("relay", c.Members(), brokertest.WithHTTP).Start()) {
+			s.wantReplay(strings.Split("012345", ""))
+		}
+	})
+}
+
+func TestReplayContinuesAfterTheAdoptionWindow(t *testing.T) {
+	testkit.Long(t)
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		s.create("Durable", 2)
+		s.produceInTurn(0, 1)
+		s.growTo(3)
+		s.produceInTurn(1, 1, 1, 0)
+		time.Sleep(wire.AdoptionWindow)
+		s.produceInTurn(4, 0, 0)
+		s.wantReplay(strings.Split("012345", ""))
+	})
+}
+
+func TestReplayWaitsForAnUnavailableEarlierShard(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s, first, _ := movedKeySite(t)
+		s.at = s.core
+		first.Kill()
+		s.wantUnavailable("from=earliest", "shard 0: ")
+		if got, _ := s.follow("from", "2,0,0,0", 2); got != "34" {
+			t.Errorf("resume after the unavailable shard's tail: got %q, want 34", got)
+		}
+	})
+}
+
+func TestReplayContinuesIfAShardLosesItsRemainingRecords(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
+		s.core = s.c.AddStandalone("core").Start()
+		s.create("Durable", 1)
+		s.growTo(2)
+		for range 20 {
+			fieldtest.Produce(t, s.core.Client(), brokertest.StreamOf("s"), 0, "k", strings.Repeat(" ", 500<<10))
+		}
+		s.produceInTurn(7, 1)
+		var gapEnd uint64
+		cfg := client.SubscribeConfig{Start: client.Earliest(), SkipLost: true, OnGap: func(_, to uint64) { gapEnd = to }}
+		sub, err := s.core.Client().SubscribeAll(t.Context(), brokertest.StreamOf("s"), client.StreamConfig{SubscribeConfig: cfg, ToEnd: true})
+		testkit.Must(t, err)
+		defer func() { _ = sub.Close() }()
+		time.Sleep(time.Minute) // the broker ends the stalled subscription
+		_, err = s.core.Client().Trim(t.Context(), brokertest.StreamOf("s"), client.Trim{Before: 20})
+		testkit.Must(t, err)
+		var last, e client.ShardEvent
+		for err == nil {
+			last = e
+			e, err = sub.Next(brokertest.Bounded(t))
+		}
+		if !errors.Is(err, client.ErrEndReached) || last.Shard != 1 || gapEnd != 20 {
+			t.Errorf("replay: got %v after shard %d and a gap to %d, want the end after shard 1 and a gap to 20", err, last.Shard, gapEnd)
+		}
+	})
+}
+
+func TestReplayOnAStandbyReportsRecordsThatWereRemovedBelowATail(t *testing.T) {
+	t.Parallel()
+	for name, later := range map[string]int{"emptied": 0, "with later records": 1} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				s, ctx := &httpSite{t: t, c: brokertest.NewCluster(t)}, t.Context()
+				s.core = s.c.AddStandalone("core").Start()
+				source, moved := s.addSource("Durable"), keyVisiting(map[uint32]uint32{2: 1})
+				s.createStandbyOf(source, "Durable")
+				source.postNumbers(moved, 0, 1, 1)
+				s.copyFrom(source, 0)
+				source.postNumbers(moved, 1, 3, 1)
+				source.growTo(2)
+				source.postNumbers(moved, 3, 4, 1)
+				source.postNumbers(keyVisiting(map[uint32]uint32{2: 0}), 0, later, 500<<10)
+				s.copyFrom(source, 1)
+
+				gaps := make(chan [2]uint64, 2)
+				cfg := client.SubscribeConfig{Start: client.Earliest(), SkipLost: true, OnGap: func(from, to uint64) { gaps <- [2]uint64{from, to} }}
+				sub, err := s.core.Client().SubscribeAll(ctx, brokertest.StreamOf("s"), client.StreamConfig{SubscribeConfig: cfg, ToEnd: true})
+				testkit.Must(t, err)
+				defer func() { _ = sub.Close() }()
+				_, err = sub.NextBatch(brokertest.Bounded(t)) // the shard does not resume while this batch is in use
+				testkit.Must(t, err)
+				s.core.Stop()
+				s.core.Start()
+				s.copyFrom(source, 0)
+				source.trimFirstShard(3)
+				bounds, err := source.core.Admin().ReadBounds(ctx, admin.ShardRef{Name: brokertest.Named("s"), Incarnation: source.streamInfo().Incarnation})
+				testkit.Must(t, err)
+				st := s.streamInfo()
+				testkit.Must(t, s.core.Admin().FollowLog(ctx, admin.ShardRef{Name: brokertest.Named("s"), Incarnation: st.Incarnation, Epoch: st.Mirror.Epoch}, bounds))
+
+				wantPayloads(t, sub, "3")
+				if _, err := sub.Next(brokertest.Bounded(t)); !errors.Is(err, client.ErrEndReached) || len(gaps) != 1 {
+					t.Fatalf("replay: got %v after %d gaps, want the end after one", err, len(gaps))
+				}
+				if got, want := <-gaps, [2]uint64{1, 3}; got != want {
+					t.Errorf("replay: got the gap %v, want %v", got, want)
+				}
+			})
+		})
+	}
+}
+
+func TestReplayOnALaggingStandbyMergesTheRecordsThatItAwaits(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
+		s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
+		s.at = s.core
+		source := s.addSource("Durable")
+		source.growTo(2)
+		s.createStandbyOf(source, "Durable")
+		source.produceInTurn(0, 0, 1, 0)
+		s.copyFrom(source, 0)
+		source.produceInTurn(3, 0, 1)
+		source.growTo(3)
+		source.produceInTurn(5, 2, 1, 2)
+		s.copyFrom(source, 1, 2)
+
+		feed := s.openFeed("from=earliest")
+		ids := feed.expect(t, 0, 3)
+		resumed := s.openFeed("from=" + ids[2])
+		time.Sleep(time.Second)
+		s.copyFrom(source, 0)
+		feed.expect(t, 3, 8)
+		resumed.expect(t, 3, 8)
+	})
+}

@@ -1,0 +1,2 @@
+// Package cluster tests membership, shard moves, recovery and upgrades through whole brokers.
+package cluster

@@ -1,0 +1,2 @@
+// Package storage tests disks, retention, compaction and memory limits through whole brokers.
+package storage
