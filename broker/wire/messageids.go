@@ -3,7 +3,6 @@ package wire
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"iter"
 	"math"
 )
@@ -78,19 +77,7 @@ func (m Metadata) MapIDs(f func(key, id []byte) []byte) Metadata {
 }
 
 // CheckIDs returns an error that wraps ErrMetadataLimit if m has too many message IDs, or one that is too long.
-func (m Metadata) CheckIDs() error {
-	count := 0
-	for id := range m.IDs() {
-		if len(id) > MaxMessageID {
-			return fmt.Errorf("%w: a message ID has %d bytes, the limit is %d", ErrMetadataLimit, len(id), MaxMessageID)
-		}
-		count++
-	}
-	if count > MaxBatchIDs {
-		return fmt.Errorf("%w: the batch has %d message IDs, the limit is %d", ErrMetadataLimit, count, MaxBatchIDs)
-	}
-	return nil
-}
+func (m Metadata) CheckIDs() error { return Records{Meta: m}.SummarizePublish(false).IDErr }
 
 // Duplicate identifies consecutive records of a batch that were not stored, because the shard knew their message ID.
 type Duplicate struct {

@@ -3,7 +3,6 @@ package wire
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"unicode/utf8"
 )
 
@@ -277,44 +276,9 @@ func (r Records) CheckPublishMetadata() error {
 }
 
 // CheckPublishFields is like CheckPublishMetadata. If there is no error, it also returns the result of Meta.HasFields.
-func (r Records) CheckPublishFields() (hasFields bool, err error) { return r.checkPublish(nil) }
-
-// checkPublish rejects wide headers if wide is nil, and otherwise reports them there.
-func (r Records) checkPublish(wide *bool) (hasFields bool, err error) {
-	if len(r.Meta) == 0 {
-		return false, nil
-	}
-	hasNulls := false
-	var a Attributes
-	expanded := int64(len(r.Bytes)) // batch size with keys and headers repeated for each record, as in JSON and SQL
-	for c := r.Meta.runs(); len(c.b) > 0; {
-		n, fields := c.readRun(&a)
-		switch {
-		case c.invalidField != "":
-			return false, malformed("metadata", "bad "+c.invalidField)
-		case fields&runPrivate != 0:
-			return false, malformed("metadata", "bad fields")
-		case fields&(runTime|runPublisher) != 0:
-			return false, errors.New("only the broker sets the time and the publisher of a record")
-		case len(a.Key) > MaxKey:
-			return false, fmt.Errorf("%w: a key has %d bytes, the limit is %d", ErrMetadataLimit, len(a.Key), MaxKey)
-		}
-		if err := a.Headers.Check(); err != nil {
-			if wide == nil || !a.Headers.wellFormed() {
-				return false, err
-			}
-			*wide = true
-		}
-		hasFields, hasNulls = hasFields || fields&runExtended != 0, hasNulls || a.Null || a.NullHeaders != 0
-		expanded += int64(n) * int64(len(a.Key)+len(a.Headers))
-	}
-	if size := max(expanded, int64(r.Size())); size > MaxRecordsWithMetadata {
-		return false, fmt.Errorf("%w: the batch has %d bytes with its keys and headers, the limit is %d", ErrMetadataLimit, size, MaxRecordsWithMetadata)
-	}
-	if hasNulls {
-		err = r.checkNulls()
-	}
-	return hasFields, err
+func (r Records) CheckPublishFields() (hasFields bool, err error) {
+	s := r.SummarizePublish(false)
+	return s.HasFields && s.Err == nil, s.Err
 }
 
 // AttributeReader returns the attributes of a batch's records in order.

@@ -60,6 +60,6 @@ func (h Headers) wellFormed() bool {
 // CheckShardPublish is like CheckPublishFields, for a publish that names its shard, as those of Kafka producers do. It
 // accepts wide headers, which are well formed but fail Headers.Check, and reports whether there are any.
 func (r Records) CheckShardPublish() (hasFields, hasWideHeaders bool, err error) {
-	hasFields, err = r.checkPublish(&hasWideHeaders)
-	return hasFields, hasWideHeaders, err
+	s := r.SummarizePublish(true)
+	return s.HasFields && s.Err == nil, s.HasWideHeaders, s.Err
 }

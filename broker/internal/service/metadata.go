@@ -20,49 +20,56 @@ func batchKeyApplies(offer wire.Offer, p *stream.Publish) bool {
 	return p.Records.Count == 1 || p.HasProducer && !offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) && offer.Features&^wire.FeatureExtended != earlierGoClient
 }
 
+// summarize scans the metadata of p for the checks of Admit. Only a publish that names its shard may have wide headers.
+func summarize(p *stream.Publish) wire.PublishSummary {
+	return p.Records.SummarizePublish(p.Shard != nil)
+}
+
 // prepareMetadata validates the keys and headers of a publish, and adds its routing key and publisher to the records'
 // metadata. If the metadata cannot be stored, the publish is rejected. A publish with only routing keys is accepted
 // without its keys, because such publishes were valid before brokers stored keys.
-func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys bool, subject string) *stream.Error {
+// The meta parameter is the summary of p, and is updated when keys are added or dropped.
+func (s *Service) prepareMetadata(p *stream.Publish, meta *wire.PublishSummary, offer wire.Offer, storeKeys bool, subject string) *stream.Error {
 	r := &p.Records
 	keysAreData := p.Shard != nil && len(r.Meta) > 0
-	mustStore := func() bool { return keysAreData || r.Meta.HasHeaders() || r.Meta.HasIDs() || r.Meta.HasFields() }
+	mustStore := keysAreData || meta.HasHeaders || meta.HasIDs || meta.HasFields
+	dropKeys := func() { r.Meta, *meta = nil, wire.PublishSummary{} }
 	// Storing metadata prevents a downgrade, so a key that an older client sends only for routing must not enable it.
 	requested := storeKeys || len(r.Meta) > 0 || offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) || s.RecordPublishers
 	if len(r.Meta) == 0 && p.Keyed && (storeKeys || p.Shard != nil || batchKeyApplies(offer, p)) && len(r.Bytes)+2*len(p.Key) <= wire.MaxRecordsWithMetadata {
 		r.Meta = make(wire.Metadata, 0, len(p.Key)+runBytes).Append(r.Count, wire.Attributes{Keyed: true, Key: p.Key})
+		*meta = summarize(p)
 	}
 	if len(r.Meta) == 0 && !s.RecordPublishers {
 		return nil
 	}
-	hasFields, hasWideHeaders, err := checkMetadata(p)
-	if err == nil && hasWideHeaders {
+	if meta.Err == nil && meta.HasWideHeaders {
 		if e := s.checkWideHeaders(*r); e != nil {
 			return e
 		}
 	}
-	switch {
-	case err == nil && hasFields:
+	switch err := meta.Err; {
+	case err == nil && meta.HasFields:
 		if e := s.checkFields(p); e != nil {
 			return e
 		}
 	case err == nil:
 	case !errors.Is(err, wire.ErrMetadataLimit):
 		return stream.MetadataError(wire.CodeInvalidRequest, err.Error())
-	case mustStore():
+	case mustStore:
 		return stream.MetadataError(wire.CodeLimitExceeded, err.Error())
 	default:
-		r.Meta = nil
+		dropKeys()
 	}
 	if !requested && !s.Capabilities.Enabled(capability.RecordMetadata) {
-		r.Meta = nil
+		dropKeys()
 		return nil
 	}
 	if err := s.requireMetadata(); err != nil {
-		if mustStore() {
+		if mustStore {
 			return stream.MetadataError(wire.CodeFeatureNotEnabled, err.Error())
 		}
-		r.Meta = nil
+		dropKeys()
 		return nil
 	}
 	if s.recordsPublisher(subject) && r.Size() <= wire.MaxRecordsWithMetadata {

@@ -27,7 +27,7 @@ func TestRoutingKeyIsStoredOnlyIfItIsEveryRecordsKey(t *testing.T) {
 		"idempotent batch of a relay":           {current, 2, true, false},
 	} {
 		p := &stream.Publish{Keyed: true, Key: []byte("k"), HasProducer: tt.idempotent, Records: wire.RecordsOf(make([][]byte, tt.records)...)}
-		if err := new(Service).prepareMetadata(p, tt.offer, false, ""); err != nil {
+		if err := new(Service).prepareMetadata(p, new(summarize(p)), tt.offer, false, ""); err != nil {
 			t.Fatal(err)
 		}
 		attributes := p.Records.Meta.Reader(0)
@@ -55,9 +55,23 @@ func TestRoutingKeysOfOlderClientsDoNotFinalizeAnUpgrade(t *testing.T) {
 			return nil
 		})
 		p := &stream.Publish{Keyed: true, Key: []byte("k"), Records: wire.RecordsOf([]byte("a"))}
-		err := s.prepareMetadata(p, tt.offer, name == "HTTP", "")
+		err := s.prepareMetadata(p, new(summarize(p)), tt.offer, name == "HTTP", "")
 		if stored, finalized := len(p.Records.Meta) > 0, gate.Enabled(capability.RecordMetadata); err != nil || stored != tt.stored || finalized != tt.stored {
 			t.Errorf("%s: key stored %t, finalized %t, error %v", name, stored, finalized, err)
+		}
+	}
+}
+
+// Admit checks a publisher's shard count only if keys will be stored.
+func TestSummaryFollowsAddedAndDroppedKeys(t *testing.T) {
+	for size, want := range map[int]bool{wire.MaxKey: true, wire.MaxKey + 1: false} {
+		p := &stream.Publish{Keyed: true, Key: make([]byte, size), Records: wire.RecordsOf(nil)}
+		meta := summarize(p)
+		if e := new(Service).prepareMetadata(p, &meta, wire.Offer{}, true, ""); e != nil {
+			t.Fatalf("routing key of %d bytes: got error %v, want none", size, e)
+		}
+		if stored := hasKeys(p.Records.Meta); stored != want || meta.HasKeys != want {
+			t.Errorf("routing key of %d bytes: got stored %t and HasKeys %t, want both %t", size, stored, meta.HasKeys, want)
 		}
 	}
 }

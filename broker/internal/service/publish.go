@@ -80,13 +80,15 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 	if rejectsPublish(r.stream, p, 0) {
 		return nil, stream.StandbyError()
 	}
-	if e := s.svc.checkIDs(p); e != nil {
+	meta := summarize(&p.Publish)
+	if e := s.svc.checkIDs(&meta); e != nil {
 		return nil, e
 	}
-	if r.keys != nil && p.Records.Meta.HasIDs() {
+	if r.keys != nil && meta.HasIDs {
 		p.Records.Meta = p.Records.Meta.MapIDs(scopeID)
+		meta = summarize(&p.Publish) // the new IDs change the batch's size
 	}
-	if e := s.svc.prepareMetadata(&p.Publish, s.Offer, s.StoreKeys, s.principal.Subject); e != nil {
+	if e := s.svc.prepareMetadata(&p.Publish, &meta, s.Offer, s.StoreKeys, s.principal.Subject); e != nil {
 		return nil, e
 	}
 	if r.keys != nil {
@@ -95,7 +97,7 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 		}
 	}
 	if p.PinnedShards = p.Pin.Shards; p.Pin.Shards != 0 && p.Shard == nil && !p.Pin.Fits(r.stream) &&
-		(p.Keyed || p.Pin.Mode == PinExact && hasKeys(p.Records.Meta)) {
+		(p.Keyed || p.Pin.Mode == PinExact && meta.HasKeys) {
 		return nil, &stream.Error{
 			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: wire.ReasonShardsMismatch,
 			Message: fmt.Sprintf("the publisher's shard count (%d) or routing does not match stream %s (%d): "+

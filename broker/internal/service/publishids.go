@@ -7,13 +7,12 @@ import (
 )
 
 // checkIDs rejects message IDs that cannot be honoured.
-func (s *Service) checkIDs(p *Publish) *stream.Error {
-	r := &p.Records
-	if !r.Meta.HasIDs() {
+func (s *Service) checkIDs(meta *wire.PublishSummary) *stream.Error {
+	if !meta.HasIDs {
 		return nil
 	}
-	if err := r.Meta.CheckIDs(); err != nil {
-		return stream.MessageIDError(wire.CodeLimitExceeded, err.Error())
+	if meta.IDErr != nil {
+		return stream.MessageIDError(wire.CodeLimitExceeded, meta.IDErr.Error())
 	}
 	if err := s.Capabilities.Require(capability.MessageIDs); err != nil {
 		return stream.MessageIDError(wire.CodeFeatureNotEnabled, err.Error())

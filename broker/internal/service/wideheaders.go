@@ -21,15 +21,6 @@ const (
 // headerOverhead is what a header costs beyond its name and value, in JSON or in a Go client's memory.
 const headerOverhead = 40
 
-// checkMetadata validates the metadata of p. Only a publish that names its shard may have wide headers.
-func checkMetadata(p *stream.Publish) (hasFields, hasWideHeaders bool, err error) {
-	if p.Shard != nil {
-		return p.Records.CheckShardPublish()
-	}
-	hasFields, err = p.Records.CheckPublishFields()
-	return hasFields, false, err
-}
-
 // checkWideHeaders rejects wide headers that cannot be stored. They have no limit of their own, so they count toward the
 // sizes of the record and the batch.
 func (s *Service) checkWideHeaders(r wire.Records) *stream.Error {

@@ -28,7 +28,7 @@ func TestWideHeadersNeedANamedShardAndVersion8(t *testing.T) {
 		s.Capabilities.Advance(tt.version)
 		p := &stream.Publish{Shard: tt.shard, Records: wire.RecordsOf(nil)}
 		p.Records.Meta = p.Records.Meta.Append(1, wire.Attributes{Headers: tt.headers})
-		if e := s.prepareMetadata(p, wire.Offer{}, true, ""); (e == nil) != (tt.want == "") || e != nil && !strings.Contains(e.Message, tt.want) {
+		if e := s.prepareMetadata(p, new(summarize(p)), wire.Offer{}, true, ""); (e == nil) != (tt.want == "") || e != nil && !strings.Contains(e.Message, tt.want) {
 			t.Errorf("publish, %s: got error %v, want %q", name, e, tt.want)
 		}
 	}
