@@ -80,6 +80,7 @@ func unknownOutcome(cause error) error {
 }
 
 // retryByText returns the retry class of an error without a code. Only a permission error is known to be permanent.
+// A broker that has not negotiated error codes sends only text.
 func retryByText(message string) wire.Retry {
 	if strings.Contains(message, "forbidden") {
 		return wire.RetryFatal

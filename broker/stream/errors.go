@@ -145,6 +145,7 @@ func limitExceeded(format string, args ...any) *Error {
 }
 
 // IsUpstreamDenial reports whether a relay lacks a permission upstream. Unlike an expired token, that does not end soon.
+// Released relays distinguish the two only by wire.UpstreamDenialText, which no other code may match.
 func (e *Error) IsUpstreamDenial() bool {
 	return e.Reason == wire.ReasonUpstreamForbidden && strings.Contains(e.Message, wire.UpstreamDenialText)
 }

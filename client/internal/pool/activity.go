@@ -163,18 +163,17 @@ func (cn *Conn) explain(err error) error {
 		return &quic.IdleTimeoutError{}
 	}
 	if closed, ok := errors.AsType[*quic.ApplicationError](err); ok && !closed.Remote {
-		switch closed.ErrorMessage {
-		case reasonUnresponsive, reasonPortClosed, reasonPathLost:
-			return &brokenError{cause: closed.ErrorMessage, err: err}
+		if cause := cn.broken.Load(); cause != nil {
+			return &brokenError{cause: *cause, err: err}
 		}
 	}
 	return err
 }
 
 type brokenError struct {
-	cause string
+	cause error
 	err   error
 }
 
-func (e *brokenError) Error() string { return "connection lost: " + e.cause }
+func (e *brokenError) Error() string { return "connection lost: " + e.cause.Error() }
 func (e *brokenError) Unwrap() error { return e.err }

@@ -3,6 +3,7 @@ package pool
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -93,13 +94,13 @@ func (m *monitor[C]) step(now time.Time, othersKnown bool) time.Duration {
 	stats := m.sample(now, &u)
 	silent := m.silence.sampleUnresponsive(now, stats, m.SilenceTimeout)
 	if silent && othersKnown && !m.Confirm {
-		m.conn.Close(reasonUnresponsive)
+		m.conn.closeBroken(errUnresponsive)
 	}
 	if m.quic != nil {
 		m.checkPath(now, stats)
 		if othersKnown && m.silence.shouldCheckPort(stats) && dialer.PortClosed(m.quic.Context(), m.pool.cfg.Network, m.quic.RemoteAddr().String()) &&
 			m.quic.ConnectionStats().PacketsReceived == stats.PacketsReceived {
-			m.conn.Close(reasonPortClosed)
+			m.conn.closeBroken(errPortClosed)
 		}
 	}
 	if m.ProbeInterval == 0 {
@@ -188,15 +189,15 @@ func (m *monitor[C]) checkPath(now time.Time, stats quic.ConnectionStats) {
 	}
 	m.lastPathCheck = now
 	if m.path.Dead(now, stats) {
-		m.conn.Close(reasonPathLost)
+		m.conn.closeBroken(errPathLost)
 	}
 }
 
 // The reasons with which the monitor closes a connection that it has found broken.
-const (
-	reasonUnresponsive = "broker is unresponsive"
-	reasonPortClosed   = "broker's port is closed"
-	reasonPathLost     = "network path to the broker lost"
+var (
+	errUnresponsive = errors.New("broker is unresponsive")
+	errPortClosed   = errors.New("broker's port is closed")
+	errPathLost     = errors.New("network path to the broker lost")
 )
 
 // awaitResponse acts on a broker that has not responded yet.
@@ -217,7 +218,7 @@ func (m *monitor[C]) awaitResponse(now time.Time, u *usage, stats quic.Connectio
 	case waited >= max(timeout, minSilenceRTTs*rtt):
 		m.timeOut()
 	case silent && !m.alternative.foundAt.IsZero() && now.Sub(m.alternative.foundAt) >= max(2*rtt, silenceInterval):
-		m.conn.Close(reasonUnresponsive)
+		m.conn.closeBroken(errUnresponsive)
 	case mayDial && m.alternative.cancel == nil && waited >= silenceTimeout-max(2*silenceInterval, 4*rtt):
 		// The dial starts early enough to end with the silence timeout. It is not repeated, because a later success
 		// would most likely mean that the client's own link has returned.

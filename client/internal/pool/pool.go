@@ -26,7 +26,8 @@ type Conn struct {
 	CanProxy bool
 
 	activity activity
-	timedOut atomic.Bool // the monitor closed the connection for lack of a response
+	timedOut atomic.Bool           // the monitor closed the connection for lack of a response
+	broken   atomic.Pointer[error] // the cause that was passed to closeBroken, or nil
 
 	// The remaining fields are guarded by Pool.mu.
 	subscriptions int  // subscription slots in use
@@ -46,6 +47,13 @@ func (cn *Conn) Alive() bool { return cn.Link.Context().Err() == nil }
 
 // Err returns the reason why the connection closed.
 func (cn *Conn) Err() error { return cn.explain(context.Cause(cn.Link.Context())) }
+
+// closeBroken closes the connection, and makes its errors report the cause. It does nothing to a closed connection.
+func (cn *Conn) closeBroken(cause error) {
+	if cn.Alive() && cn.broken.CompareAndSwap(nil, &cause) {
+		cn.Close(cause.Error())
+	}
+}
 
 // Close closes the connection. It is idempotent.
 func (cn *Conn) Close(reason string) {

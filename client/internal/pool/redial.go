@@ -41,8 +41,11 @@ func (p *Pool[C]) RedialDelay(lost *Conn, since time.Time, target string) (time.
 // brokerStopped reports whether a connection's error suggests that its broker has stopped. The other errors, such as
 // timeouts, usually affect only this client.
 func brokerStopped(err error) bool {
+	if broken, ok := errors.AsType[*brokenError](err); ok {
+		return errors.Is(broken.cause, errPortClosed)
+	}
 	if closed, ok := errors.AsType[*quic.ApplicationError](err); ok {
-		return closed.Remote && closed.ErrorCode == 0 || closed.ErrorMessage == reasonPortClosed
+		return closed.Remote && closed.ErrorCode == 0
 	}
 	return errors.As(err, new(*quic.StatelessResetError)) || tcpmux.DroppedByPeer(err)
 }

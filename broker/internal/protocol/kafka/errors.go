@@ -17,12 +17,14 @@ import (
 type codedError struct {
 	code    *kerr.Error
 	message string
+	// upstreamDenial is set if the cause is a permission that a relay lacks.
+	upstreamDenial bool
 }
 
 func (e *codedError) Error() string { return e.message }
 
 func errorf(code *kerr.Error, format string, args ...any) *codedError {
-	return &codedError{code, service.Truncate(fmt.Sprintf(format, args...), service.MaxErrorText)}
+	return &codedError{code: code, message: service.Truncate(fmt.Sprintf(format, args...), service.MaxErrorText)}
 }
 
 // topicError converts the error of an operation on a topic or partition. Transient errors get the code in the retry
@@ -50,7 +52,9 @@ func topicError(err error, retry *kerr.Error) *codedError {
 	default:
 		code = kerr.UnknownServerError
 	}
-	return errorf(code, "%s", e.Message)
+	coded := errorf(code, "%s", e.Message)
+	coded.upstreamDenial = e.IsUpstreamDenial()
+	return coded
 }
 
 // isDenied reports whether the client, or a relay between it and the shard, lacks a permission. A relay's rejected token

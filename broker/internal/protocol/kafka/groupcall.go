@@ -115,7 +115,7 @@ func runCall[R wire.Message](ctx context.Context, call *service.Call) (response 
 // logCoordinatorCode logs the cause of a coordinator's error code, unless the code is a normal part of the protocol.
 func (c *conn) logCoordinatorCode(group string, code int16) {
 	if cause := kafkagroups.Explain(code); cause != "" && c.ctx.Err() == nil {
-		c.logRejection(kmsg.Key(c.header.key), &codedError{kerr.TypedErrorForCode(code), cause}, slog.String("group", group))
+		c.logRejection(kmsg.Key(c.header.key), &codedError{code: kerr.TypedErrorForCode(code), message: cause}, slog.String("group", group))
 	}
 }
 

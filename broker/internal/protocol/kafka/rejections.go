@@ -11,7 +11,6 @@ import (
 
 	"felix.dev/felix/broker/internal/base/ttlcache"
 	"felix.dev/felix/broker/internal/service"
-	"felix.dev/felix/broker/wire"
 )
 
 const (
@@ -53,7 +52,7 @@ func (rs *recentRejections) add(r rejection, now time.Time) bool {
 // logRejection logs an error whose message the response cannot carry or clients do not show. The subject attributes name
 // the topic or group. It may be called from any goroutine.
 func (c *conn) logRejection(request kmsg.Key, e *codedError, subject ...slog.Attr) {
-	if strings.Contains(e.message, wire.UpstreamDenialText) { // the relay that lacks the permission logs it
+	if e.upstreamDenial { // the relay that lacks the permission logs it
 		return
 	}
 	r := rejection{request: request, code: e.code.Code}
