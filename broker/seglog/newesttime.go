@@ -14,7 +14,7 @@ const newestMagic = "FELIXNEW"
 func (l *Log) findNewestTime() {
 	var newest int64
 	for _, s := range slices.Backward(*l.segs.Load()) {
-		if s.idx != nil {
+		if s.idx != nil { // includes the active segment, which newestTimeOf does not accept
 			newest = s.idx.newest
 		} else if s.following.Load() != nil && s.headerErr == nil {
 			newest, _ = l.newestTimeOf(s) // after an error, an older segment's time is a lower bound

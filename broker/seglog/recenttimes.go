@@ -40,8 +40,5 @@ func (r *Record) highestTimestamp() (millis int64, ok bool) {
 		return wire.HighestTimestamp(r.Frame, r.TimeMicros)
 	}
 	b, err := batchzip.Parse(r.Frame)
-	if !b.ProducerTimes {
-		b.MaxTime = r.TimeMicros / 1000
-	}
-	return b.MaxTime, err == nil
+	return b.HighestTimestamp(r.TimeMicros), err == nil
 }

@@ -127,10 +127,7 @@ func readStoredTimestamps(log *seglog.Log, p *timeindex.Page) (next uint64, byte
 func addTimestamps(p *timeindex.Page, stored *seglog.Record) error {
 	if stored.Compressed {
 		b, err := batchzip.Parse(stored.Frame)
-		if !b.ProducerTimes {
-			b.MaxTime = stored.TimeMicros / 1000
-		}
-		if err != nil || p.Skip(b.MaxTime) {
+		if err != nil || p.Skip(b.HighestTimestamp(stored.TimeMicros)) {
 			return err
 		}
 	}

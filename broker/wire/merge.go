@@ -65,12 +65,11 @@ func (m *Merge) Rank(offset uint64, r *Attributes) Rank {
 	if h := m.history.Before(shard, offset, r.TimeMicros); len(h) > 0 && shard >= h[len(h)-1].From {
 		return LastRank(h.Latest()) // no key has left this shard yet, so clocks need not decide
 	}
-	if m.replay {
-		if at := m.history.RankAt(shard, offset, r.TimeMicros); at == LastRank(at.Shards()) {
-			return at
-		}
+	at := m.history.RankAt(shard, offset, r.TimeMicros)
+	if m.replay && at == LastRank(at.Shards()) {
+		return at
 	}
-	rank, _ := m.history.Rank(m.routing, shard, offset, r)
+	rank, _ := m.history.refineRank(at, m.routing, shard, offset, r)
 	return rank
 }
 

@@ -57,7 +57,11 @@ func (h ShardHistory) RankAt(shard uint32, offset uint64, micros int64) Rank {
 // Rank returns the rank of a keyed record, which is at most RankAt. If the stream's routing explains the record's shard,
 // the rank does not depend on clocks. arrived is then the count that moved the key to the shard, and otherwise 0.
 func (h ShardHistory) Rank(routing Routing, shard uint32, offset uint64, r *Attributes) (rank Rank, arrived uint32) {
-	rank = h.RankAt(shard, offset, r.TimeMicros)
+	return h.refineRank(h.RankAt(shard, offset, r.TimeMicros), routing, shard, offset, r)
+}
+
+// refineRank is Rank, given the result of RankAt.
+func (h ShardHistory) refineRank(rank Rank, routing Routing, shard uint32, offset uint64, r *Attributes) (_ Rank, arrived uint32) {
 	if rank == 0 || r.HasProducerTime { // a Kafka producer has its own hash
 		return rank, 0
 	}

@@ -61,6 +61,14 @@ type Batch struct {
 // Digest returns the hash by which idempotent batches are compared. It covers only the payloads.
 func Digest(r wire.Records) uint64 { return xxhash.Sum64(r.Bytes) ^ uint64(r.Count)<<32 }
 
+// HighestTimestamp returns the latest timestamp of the records in Unix milliseconds, given the batch's append time.
+func (b *Batch) HighestTimestamp(appendMicros int64) int64 {
+	if b.ProducerTimes {
+		return b.MaxTime
+	}
+	return appendMicros / 1000
+}
+
 // HasMetadata reports whether the expanded records have metadata.
 func (b *Batch) HasMetadata() bool { return !b.wholeMeta || len(b.Meta) > 0 }
 

@@ -7,6 +7,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/rules/offsetgap"
 	"felix.dev/felix/internal/rules/shardplan"
 )
 
@@ -122,12 +123,11 @@ func (f *follower) reportGap(i int, from wire.Start, start uint64) {
 
 // crossesRestore reports whether a restore or a forced promotion skipped offsets of shard i in a range. The size of the
 // range is not enough, because retention can remove as many records later. The position must also be older than the
-// restore. A promotion preserves the stream's identity, so its range must end at a round offset, as a gap record does.
+// restore. A promotion preserves the stream's identity, so its range must end where a gap record can.
 func (f *follower) crossesRestore(i int, from wire.Start, to uint64) bool {
 	fromEarlierStream := f.id.outdated(stream.Identity{Incarnation: f.identity}) && i < len(f.id.cursor) && f.id.cursor[i] == from
 	beforeRestore := f.restored && (from.Offset < seglog.MinGapEnd || fromEarlierStream)
-	skip := seglog.GapRecord(from.Offset, to, 0)
-	return seglog.MayHaveGap(from.Offset, to) && (beforeRestore || skip.Next() == to)
+	return seglog.MayHaveGap(from.Offset, to) && (beforeRestore || offsetgap.CanEndAt(to))
 }
 
 // firstRecord returns the position of the first record that shard i ever had, or earliest if it is unknown.
