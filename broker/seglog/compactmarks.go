@@ -9,6 +9,36 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
+// Compaction removes superseded values, and later the tombstones that superseded them. A crash or a reader can see a pass
+// half done, so each kind of removal has one mark that is stored before the pass and one that is stored after it:
+//
+//	                   may be missing   certainly gone
+//	superseded values  Point            Cleaned
+//	tombstones         Purged           Swept
+//
+// For example, take keys a and b, where "a=-" is a tombstone and "?" is an event that may or may not remain:
+//
+//	offset          0    1    2    3      Point  Cleaned  Purged  Swept
+//	as written      a=1  b=1  a=-  b=2    0      0        0       0
+//	during pass 1   ?    ?    a=-  b=2    4      0        0       0
+//	after pass 1              a=-  b=2    4      4        0       0
+//	during pass 2             ?    b=2    4      4        3       0
+//	after pass 2                   b=2    4      4        3       3
+//
+// Purged never passes Cleaned. If one pass removed both a=1 and its tombstone, a crash could leave only a=1.
+//
+// A copy can revive a=1 in the same way, which the copy rule prevents:
+//
+//	A copy restarts if the source's Purged exceeds both the copy's end and the copy's Cleaned.
+//
+// Three copies of the example pause, and continue after pass 2, when Purged is 3:
+//
+//   - A copy that read offsets 0 and 1 as written has a=1, and will never receive the tombstone. Its end is 2 and its
+//     Cleaned is 0, so it restarts.
+//   - A copy that read offsets 0 to 2 as written has the tombstone. Its end is 3, so it continues.
+//   - A copy that read offsets 0 and 1 after pass 1 never had a=1. Its Cleaned is 4, so it continues. It has no value
+//     for b yet, which is why a copy is complete only once it reaches Point.
+
 // CompactedRecord returns a record that stands for count offsets whose events compaction removed.
 func CompactedRecord(base uint64, count uint32, timeMicros int64) Record {
 	return Record{Kind: KindCompacted, Base: base, Count: count, TimeMicros: timeMicros}

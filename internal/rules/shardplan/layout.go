@@ -83,6 +83,21 @@ func (l Layout) Chain(key []byte) []Range {
 // Barrier returns the ranges of other shards that can have older records of the key of the record at offset. A reader of
 // several keys must finish them before it delivers that record. The result holds for the offsets below until.
 // Barriers refer only to earlier epochs, so they cannot form a cycle.
+//
+// For example, a stream with modulo routing grows from 2 shards to 4, and shards 0 and 1 seal at offsets 10 and 20. A key
+// with hash 6 moves from shard 0 to shard 2, so its record at offset 0 there is newer than its record at offset 9 of shard 0.
+//
+//	shard  offset  earlier           until
+//	0      9       none              10     the record precedes the addition
+//	0      10      none              Open   every key of shard 0 was there before
+//	2      0       shard 0 below 10  Open   a hash that is 2 modulo 4 is 0 modulo 2
+//	3      0       shard 1 below 20  Open
+//
+// If the stream is not Routed, a key can come from any shard. Shards 2 and 3 then wait for both ranges, and offset 10 of
+// shard 0 waits for shard 1 below 20.
+//
+// Several additions are traced from the newest to the oldest, because a key need not have a record in each shard that it
+// passed through. If the Routed stream grows to 8 shards, shard 6 waits for shard 2 below its tail and for shard 0 below 10.
 func (l Layout) Barrier(shard uint32, offset uint64) (earlier []Range, until uint64) {
 	passed, until := l.History, uint64(Open)
 	for i, a := range l.History {

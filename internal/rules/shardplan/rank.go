@@ -15,6 +15,21 @@ const (
 //
 // The rank is the number of additions before the record, and then its append time. There is one exception. A Pinned
 // publisher can send a key to its new shard while older records are in flight to the previous one, so those come first.
+//
+// For example, a stream grows from 1 shard to 2 at time T, when shard 0 ends at offset 10. Key k moves to shard 1, and a
+// Pinned publisher writes k=1, k=2 and k=3 in that order:
+//
+//	record  shard  offset  appended  rank
+//	k=1     0      9       T-1ms     (0, T-1ms)  below the tail, so it is first whatever the clocks show
+//	k=2     0      11      T+5ms     (1, 2)      late: the count 2 moved k, and a count is below every time
+//	k=3     1      0       T+3ms     (1, T+3ms)
+//
+// By append time alone, a replay would end at k=2. A record counts as late only within wire.AdditionMargin of T, and only
+// without a producer time, because a Kafka producer has its own hash.
+//
+// A Merge sees only the next record of each shard. If offset 10 of shard 0 has an unmoved key and the time T+4ms, it would
+// hide k=2 until k=3 was delivered. Merge.Admit therefore lowers its rank to (1, unmovedTime). That is safe only while
+// the unmoved key has no records in other shards, so Admit stops doing so once publishers choose shards.
 func (l Layout) Rank(shard uint32, offset uint64, r *wire.Attributes) wire.Rank {
 	return ticketOf(&l, shard, offset, r).rank
 }

@@ -7,6 +7,23 @@ import (
 	"felix.dev/felix/internal/format/shardstate"
 )
 
+// Each shard is compacted separately, so a tombstone does not remove its key's older values from other shards. It only
+// follows them in a replay. The following rule keeps such a key deleted:
+//
+//	A tombstone is kept while another shard has an older value of its key, and for one lifetime after that.
+//
+// For example, key a has a value in shard 0, and then moves to shard 1. Key b was only ever in shard 1. That shard is
+// cleaned up to offset 8, and has tombstones for b at offset 2 and for a at offset 5. The lifetime is one hour.
+//
+//	review  shard 0       Checked  Ranges                        Releases
+//	09:00   has a         8        [3, 8)                        0
+//	12:00   a is trimmed  8        [3, 8), unneeded since 12:00  0
+//	13:01                 8        none                          1
+//
+// The tombstone of b is in no range, so it expires after 10:00. If a's expired too, a replay would end at a's old value.
+// It must also outlast 12:00, because a subscriber that read the value at 11:59 may not have reached offset 5 yet. By 13:01
+// the log's Swept mark has passed offset 5, so the change of Releases is what makes each replica sweep again.
+
 // Review computes a shard's next shardstate.Kept. Call Add for each tombstone in Spans, in order, and then Finish.
 //
 // A new tombstone is kept if it is needed. A kept tombstone is released one lifetime after it was last needed, so that
