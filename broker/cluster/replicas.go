@@ -30,8 +30,8 @@ type replicaManager struct {
 
 	mu sync.Mutex
 
-	// purged is the set of unassigned groups that are known to have no local data. Only the run method uses it.
-	purged map[uint32]bool
+	// erased is the set of unassigned groups that are known to have no local data. Only the run method uses it.
+	erased map[uint32]bool
 
 	cancel context.CancelFunc // stops run
 	done   chan struct{}
@@ -54,7 +54,7 @@ type replica struct {
 }
 
 func newReplicaManager(c *Cluster) *replicaManager {
-	r := &replicaManager{c: c, wake: newWakeup(), purged: make(map[uint32]bool)}
+	r := &replicaManager{c: c, wake: newWakeup(), erased: make(map[uint32]bool)}
 	r.open.Store(&map[uint32]*replica{})
 	r.openErrors.Store(&map[uint32]error{})
 	return r
@@ -185,11 +185,11 @@ func (r *replicaManager) reconcile(ctx context.Context) error {
 		rep := (*r.open.Load())[g.ID]
 		switch needed := needsReplica(&g, r.c.cfg.Self); {
 		case needed && rep == nil:
-			delete(r.purged, g.ID)
+			delete(r.erased, g.ID)
 			if err := r.openGroup(ctx, &g); err != nil {
 				errs, failed[g.ID] = append(errs, err), err
 			}
-		case !needed && !r.purged[g.ID]:
+		case !needed && !r.erased[g.ID]:
 			unassigned = append(unassigned, g.ID)
 		}
 	}
@@ -281,7 +281,7 @@ func (r *replicaManager) removeReplica(ctx context.Context, id uint32, rep *repl
 			return fmt.Errorf("cluster: remove data of group %d: %w", id, err)
 		}
 	}
-	r.purged[id] = true
+	r.erased[id] = true
 	if rep != nil {
 		c.cfg.Log.Info("removed a replica", "group", id)
 	}

@@ -228,7 +228,7 @@ func (l *Log) restoreCompactionMarks(ls *dirListing) error {
 	}
 	if len(ls.segments) == 0 { // a crash interrupted Reset or Remove
 		if l.pendingRepair != nil {
-			l.pendingRepair.purge = true
+			l.pendingRepair.reset = true
 		}
 		return nil
 	}

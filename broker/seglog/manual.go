@@ -159,13 +159,13 @@ func (l *Log) clearSegments(base uint64) {
 	l.lastSkipped.Store(nil)
 	l.removedTime, l.storedTime = 0, 0
 	l.unlinking, l.badTail, l.head, l.removedRun = nil, false, headRecord{}, skippedRun{}
-	l.pendingRepair = &repair{purge: true}
+	l.pendingRepair = &repair{reset: true}
 }
 
-// purge deletes the files of a log that was reset. The marks, indexes and snapshots are deleted first, because
+// deleteFiles deletes the files of a log that was reset. The marks, indexes and snapshots are deleted first, because
 // they are evidence that segments exist. The segments follow, newest first and each durably before the next,
 // so that a partly deleted log never ends at the same offset as the complete one.
-func (l *Log) purge() error {
+func (l *Log) deleteFiles() error {
 	ls, err := listDir(l.fs, l.cfg.Dir)
 	if err != nil {
 		return err

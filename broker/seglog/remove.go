@@ -14,7 +14,9 @@ import (
 var ErrUnrelatedFiles = errors.New("unrelated files")
 
 // Clear durably deletes the files that Log.Reset deletes, from a log that is not open and may be corrupt.
-func Clear(fsys vfs.FS, dir string) error { return (&Log{fs: fsys, cfg: Config{Dir: dir}}).purge() }
+func Clear(fsys vfs.FS, dir string) error {
+	return (&Log{fs: fsys, cfg: Config{Dir: dir}}).deleteFiles()
+}
 
 // Remove durably deletes the files and the directory of a log that is not open. If the directory contains
 // unrelated files, Remove leaves them and returns ErrUnrelatedFiles. It can be repeated after an interruption,

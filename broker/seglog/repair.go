@@ -10,7 +10,7 @@ import (
 // repair is the work that must be completed after Open or Reset before the log accepts appends.
 type repair struct {
 	seg      *segment // the last segment, or nil if the first segment must be created
-	purge    bool     // whether the files from before a Reset must be deleted first
+	reset    bool     // whether the files from before a Reset must be deleted first
 	truncate bool     // whether a torn tail after the segment's last record must be truncated
 	stable   uint64   // first offset not known to be durable
 	// staleJournal is set if the journal has appends that follow lost records. Those appends must be discarded before
@@ -33,11 +33,11 @@ func (l *Log) runRepair() error {
 		if err := l.createDir(); err != nil {
 			return err
 		}
-		if r.purge {
-			if err := l.purge(); err != nil {
+		if r.reset {
+			if err := l.deleteFiles(); err != nil {
 				return l.wrapNonFatal("remove segments", err)
 			}
-			r.purge = false
+			r.reset = false
 		}
 		err := l.roll()
 		if l.active.Load() != nil { // the segment exists, even if the directory sync failed

@@ -66,8 +66,8 @@ func CompactCommand(before, tombstonesBefore, cleaned uint64) Command {
 	return Command{Machine: compactMachine, Data: u64(u64(u64(nil, before), tombstonesBefore), cleaned)}
 }
 
-// Cleaned returns the offset below which the lifetime of tombstones has begun.
-func (c Compaction) Cleaned() uint64 {
+// AgingBefore returns the offset below which the lifetime of tombstones has begun.
+func (c Compaction) AgingBefore() uint64 {
 	if len(c.Pending) == 0 {
 		return c.TombstonesBefore
 	}
@@ -93,7 +93,7 @@ var compactMachine = Register(MachineCompact, func(tx *Tx, data []byte) (any, er
 	before := max(c.Before, binary.BigEndian.Uint64(data))
 	tombstones := max(c.TombstonesBefore, min(binary.BigEndian.Uint64(data[8:]), c.Before))
 	cleaned := min(binary.BigEndian.Uint64(data[16:]), c.Before)
-	begins := cleaned > max(c.Cleaned(), tombstones)
+	begins := cleaned > max(c.AgingBefore(), tombstones)
 	if before == c.Before && tombstones == c.TombstonesBefore && !begins {
 		return nil, nil
 	}

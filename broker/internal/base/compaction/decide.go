@@ -68,5 +68,5 @@ func Decide(current shardstate.Compaction, d Dirty, p Policy) (before, tombstone
 	// So does the last offset of the decision, at which a copy may end.
 	last := max(min(before, cmp.Or(d.EventsEnd, before)), 1) - 1
 	tombstonesBefore = max(current.TombstonesBefore, min(current.DueBefore(p.ExpiredMicros), p.CapAtChecked(last)))
-	return before, tombstonesBefore, before != current.Before || tombstonesBefore != current.TombstonesBefore || current.Cleaned() < p.CapAtChecked(current.Before)
+	return before, tombstonesBefore, before != current.Before || tombstonesBefore != current.TombstonesBefore || current.AgingBefore() < p.CapAtChecked(current.Before)
 }

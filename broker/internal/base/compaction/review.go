@@ -41,10 +41,10 @@ type Review struct {
 	dropped bool                   // whether the current span has a tombstone that is not kept
 }
 
-// NewReview begins a review that also covers the unchecked tombstones in [purged, cleaned). A lifetime that began before
-// expiredMicros has ended.
-func NewReview(old shardstate.Kept, purged, cleaned uint64, nowMicros, expiredMicros int64) *Review {
-	from := max(old.Checked, purged)
+// NewReview begins a review that also covers the unchecked tombstones in [tombstonesBefore, cleaned).
+// A lifetime that began before expiredMicros has ended.
+func NewReview(old shardstate.Kept, tombstonesBefore, cleaned uint64, nowMicros, expiredMicros int64) *Review {
+	from := max(old.Checked, tombstonesBefore)
 	unchecked := shardstate.KeptRange{From: from, To: max(from, cleaned)}
 	return &Review{
 		Spans: append(slices.Clip(old.Ranges), unchecked), nowMicros: nowMicros, expiredMicros: expiredMicros,

@@ -49,7 +49,7 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	if role := state.Role(); role.Standby { // remove only what the source has removed
 		ctx = stream.OnStandby(ctx, role.Epoch)
 		before, tombstones, cleaned = current.Before, min(tombstones, state.Followed().Purged), s.extent.marks.Cleaned
-		changed = tombstones > current.TombstonesBefore || current.Cleaned() < before
+		changed = tombstones > current.TombstonesBefore || current.AgingBefore() < before
 	}
 	if !changed {
 		s.limit.decided = policy.LimitBytes
