@@ -44,19 +44,19 @@ var errQuarantine = errors.New("at its next start this broker quarantines its ol
 
 // member is the mode of a broker in a cluster.
 type member struct {
-	b         *Broker
-	self      quorum.Server
-	clusterID func() string
-	book      *cluster.Book
-	certFiles *pki.Files
-	peers     *peer.Transport
-	node      *quorum.Node
-	cluster   *cluster.Cluster
-	forwarder *route.Forwarder
-	mirrors   *relay.Relay // mirrors the shards that this broker proxies
-	replicas  *raft.Backend
-	transfers *transfer.Service
-	followers *followers.Service
+	b          *Broker
+	self       quorum.Server
+	clusterID  func() string
+	book       *cluster.Book
+	certFiles  *pki.Files
+	peers      *peer.Transport
+	node       *quorum.Node
+	cluster    *cluster.Cluster
+	forwarder  *route.Forwarder
+	proxyRelay *relay.Relay // feeds the shards that this broker proxies
+	replicas   *raft.Backend
+	transfers  *transfer.Service
+	followers  *followers.Service
 
 	consistency *consistency.Service
 
@@ -307,8 +307,8 @@ func (m *member) brokers() []wire.Broker {
 }
 
 func (m *member) configureServer(cfg *server.Config) {
-	cfg.Proxy, cfg.AlwaysProxy = proxy{m.mirrors, m}, m.b.cfg.Cluster.AlwaysProxy
-	cfg.Forward, cfg.KafkaCoordinator = m.mirrors.Forward, m.kafkaCoordinator
+	cfg.Proxy, cfg.AlwaysProxy = proxy{m.proxyRelay, m}, m.b.cfg.Cluster.AlwaysProxy
+	cfg.Forward, cfg.KafkaCoordinator = m.proxyRelay.Forward, m.kafkaCoordinator
 	cfg.KafkaStore, cfg.Followers = m.kafkaStore(), m.followers
 }
 
@@ -339,8 +339,8 @@ func (m *member) clusterCheck() admin.Check {
 }
 
 func (m *member) drain(ctx context.Context) error {
-	if m.mirrors != nil {
-		m.mirrors.Drain(ctx, nil)
+	if m.proxyRelay != nil {
+		m.proxyRelay.Drain(ctx, nil)
 	}
 	if m.stop != nil {
 		m.stop()
@@ -357,8 +357,8 @@ func (m *member) drain(ctx context.Context) error {
 }
 
 func (m *member) close(ctx context.Context) error {
-	if m.mirrors != nil {
-		m.mirrors.Close()
+	if m.proxyRelay != nil {
+		m.proxyRelay.Close()
 	}
 	var errs []error
 	if m.node != nil {

@@ -39,7 +39,7 @@ func (m *member) openProxy() (err error) {
 	}}
 	shard := b.cfg.shardConfig()
 	shard.Clock, shard.Memory = b.clock, b.memory
-	m.mirrors, err = relay.New(relay.Config{
+	m.proxyRelay, err = relay.New(relay.Config{
 		Client: func(tenant string) (client.Config, error) {
 			return client.Config{
 				Addrs: []string{transport.PeerAddr(m.self.Node)}, Transport: client.TransportTCP, Peers: dialer,
@@ -48,12 +48,12 @@ func (m *member) openProxy() (err error) {
 				KeepAlive: client.DefaultKeepAlive, IdleTimeout: client.DefaultIdleTimeout,
 			}, nil
 		},
-		// The proxy looks up the mirror for each subscription, so it needs no notice of deleted streams or new shards.
+		// The proxy looks up the fed shard for each subscription, so it needs no notice of deleted streams or new shards.
 		Gone: func(*relay.Stream) {}, Grown: func(*relay.Stream) {},
 		Proxy: true, Self: m.self.Node, Shard: shard, RingBytes: defaultRingBytes() / proxyRingDivisor, MaxStreams: b.cfg.Limits.MaxStreams,
 		Metrics: b.metrics, Log: b.log.With(slog.String("component", "proxy")),
 	})
-	b.api.Proxy = m.mirrors
+	b.api.Proxy = m.proxyRelay
 	return err
 }
 

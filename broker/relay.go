@@ -101,7 +101,7 @@ func (d relayDirectory) Stream(name stream.Name) (*stream.Stream, error) {
 	return d.open(name)
 }
 
-// Cache implements server.CacheDirectory. A relay mirrors only a cache's change log, not its current contents.
+// Cache implements server.CacheDirectory. A relay receives only a cache's change log, not its current contents.
 func (d relayDirectory) Cache(name stream.Name) (*stream.Stream, error) {
 	return d.open(stream.Name(catalog.CacheName(name.Tenant, name.Namespace, name.Stream)))
 }

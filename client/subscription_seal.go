@@ -6,7 +6,7 @@ import "felix.dev/felix/broker/wire"
 // is up to date for every event that has been returned. The caller must not modify the result.
 func (s *Subscription) Sealed() *wire.ShardSealed { return s.sealed.Load() }
 
-// handleSeal merges a notice with the earlier ones, because a subscription can resume at a mirror that lags.
+// handleSeal merges a notice with the earlier ones, because a subscription can resume at a fed shard that lags.
 func (s *Subscription) handleSeal(m *wire.ShardSealed) {
 	old := s.Sealed()
 	merged := wire.ShardSealed{Epoch: max(old.Epoch, m.Epoch), Finished: max(old.Finished, m.Finished), Tail: max(old.Tail, m.Tail)}

@@ -3,7 +3,7 @@
 // over QUIC.
 //
 // The database orders records. An append locks the stream's row until its transaction ends,
-// so offsets are contiguous and in commit order. Each shard is a mirror (stream.OpenMirror)
+// so offsets are contiguous and in commit order. Each shard is a fed shard (stream.OpenMirror)
 // fed by one tailer, regardless of the number of subscribers. Subscribers behind the tail
 // ring read pages from the database.
 //

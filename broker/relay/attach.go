@@ -22,7 +22,7 @@ const (
 	maxSubscribeAttempts = 3
 )
 
-// feedState tracks the goroutine that feeds a shard's mirror from an upstream subscription.
+// feedState tracks the goroutine that fills a fed shard from an upstream subscription.
 type feedState struct {
 	ready chan struct{}
 	err   error // why the feed could not start; set before the ready channel is closed
@@ -83,7 +83,7 @@ func (sh *shard) stopFeed() {
 	}
 }
 
-// runFeed feeds the mirror until ctx ends or the stream is retired.
+// runFeed fills the fed shard until ctx ends or the stream is retired.
 func (sh *shard) runFeed(ctx context.Context, f *feedState, wanted *uint64) {
 	defer f.stop()
 	sub, err := sh.attachUpstream(ctx, wanted)
@@ -92,7 +92,7 @@ func (sh *shard) runFeed(ctx context.Context, f *feedState, wanted *uint64) {
 	}
 	close(f.ready)
 	if err == nil {
-		sh.feedMirror(ctx, sub)
+		sh.feedShard(ctx, sub)
 	}
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -106,7 +106,7 @@ func (r *Relay) trackFeedMetric() func() {
 	return r.cfg.Metrics.Relay.Live.Dec
 }
 
-// attachUpstream opens the upstream subscription at the offset that feedStart chooses, and moves the mirror there.
+// attachUpstream opens the upstream subscription at the offset that feedStart chooses, and moves the fed shard there.
 func (sh *shard) attachUpstream(ctx context.Context, wanted *uint64) (*client.Subscription, error) {
 	sub, err := sh.subscribe(ctx, client.Latest())
 	if err != nil {
@@ -115,7 +115,7 @@ func (sh *shard) attachUpstream(ctx context.Context, wanted *uint64) (*client.Su
 	end := sub.LiveOffset()
 	sh.observeMark(end)
 	sh.liveFrom.Store(end)
-	if mark := sh.mirror.Mark(); mark > end {
+	if mark := sh.fed.Mark(); mark > end {
 		if err := sub.Close(); err != nil {
 			return nil, err
 		}
@@ -137,27 +137,27 @@ func (sh *shard) attachUpstream(ctx context.Context, wanted *uint64) (*client.Su
 	return sub, nil
 }
 
-// advanceToFeed advances the mirror to the offset at which the new feed subscription sub starts. If no event follows
-// that offset, the mirror may pass removed control records, and a read of those would wait for the next publish. Such
+// advanceToFeed advances the fed shard to the offset at which the new feed subscription sub starts. If no event follows
+// that offset, the fed shard may pass removed control records, and a read of those would wait for the next publish. Such
 // reads are avoided with upstream's oldest offset. If that offset is unavailable, advanceToFeed closes sub and fails.
 func (sh *shard) advanceToFeed(ctx context.Context, sub *client.Subscription, from uint64) error {
 	if !hasHistory(sub) {
-		from = max(from, sh.backfill.to) // no event will move the mirror there
-		if sh.mirror.Mark() < from {
+		from = max(from, sh.backfill.to) // no event will move the fed shard there
+		if sh.fed.Mark() < from {
 			if err := sh.refreshOldest(ctx); err != nil {
 				return sh.stream.relay.unreachableError(errors.Join(err, sub.Close()))
 			}
 		}
 	}
-	sh.advanceMirror(from)
+	sh.advanceFedShard(from)
 	return nil
 }
 
 // hasHistory reports whether an event precedes a new subscription's live offset. Otherwise that offset can follow control
-// records, which a mirror passes only with the next event.
+// records, which a fed shard passes only with the next event.
 func hasHistory(sub *client.Subscription) bool { return sub.LiveOffset() > sub.StartOffset() }
 
-// attachAhead subscribes upstream at the mirror's committed mark when upstream's committed mark (the end parameter) is
+// attachAhead subscribes upstream at the fed shard's committed mark when upstream's committed mark (the end parameter) is
 // lower. That is normal if upstream is a lagging relay. If upstream rejects the offset, upstream has lost records.
 func (sh *shard) attachAhead(ctx context.Context, mark, end uint64) (*client.Subscription, error) {
 	sub, err := sh.subscribe(ctx, client.At(mark))
@@ -196,28 +196,28 @@ func (sh *shard) subscribeFrom(ctx context.Context, from, end uint64) (*client.S
 
 // feedStart returns a feed's start offset, which is normally Config.Backfill offsets below upstream's committed mark
 // (the end parameter). The feed starts earlier to include a wanted offset within maxBackfillDistance of that mark. It
-// never starts below the mirror's committed mark.
+// never starts below the fed shard's committed mark.
 func (sh *shard) feedStart(end uint64, wanted *uint64) uint64 {
 	back := min(end, uint64(sh.stream.relay.cfg.Backfill))
 	from := end - back
 	if wanted != nil && *wanted < from && end-*wanted <= maxBackfillDistance {
 		from = *wanted - min(*wanted, back/4)
 	}
-	return max(from, min(sh.mirror.Mark(), end))
+	return max(from, min(sh.fed.Mark(), end))
 }
 
-// advanceMirror advances the mirror to the offset at which the feed continues. Only the feed's goroutine may call it.
-func (sh *shard) advanceMirror(to uint64) {
-	mark := sh.mirror.Mark()
+// advanceFedShard advances the fed shard to the offset at which the feed continues. Only the feed's goroutine may call it.
+func (sh *shard) advanceFedShard(to uint64) {
+	mark := sh.fed.Mark()
 	if to <= mark {
 		return
 	}
-	if err := sh.mirror.Jump(to); err == nil {
+	if err := sh.fed.Jump(to); err == nil {
 		sh.bypassedOffsets.Add(to - mark)
 	}
 }
 
-// handleUpstreamLoss retires the stream because upstream has lost records that the mirror received.
+// handleUpstreamLoss retires the stream because upstream has lost records that the fed shard received.
 func (sh *shard) handleUpstreamLoss(mark, end uint64) error {
 	sh.stream.relay.cfg.Log.Error("upstream has lost records that the relay already received", slog.String("stream", sh.stream.Name.String()),
 		slog.Int("shard", int(sh.index)), slog.Uint64("relay", mark), slog.Uint64("upstream", end))
@@ -228,7 +228,7 @@ func (sh *shard) handleUpstreamLoss(mark, end uint64) error {
 	}
 }
 
-// subscribe opens a subscription that feeds the mirror.
+// subscribe opens a subscription that fills the fed shard.
 func (sh *shard) subscribe(ctx context.Context, start client.Start) (*client.Subscription, error) {
 	return sh.subscribeMatching(ctx, start, wire.KeyFilter{}, sh.handleSeal)
 }
@@ -254,8 +254,8 @@ func (sh *shard) subscribeMatching(ctx context.Context, start client.Start, keys
 	if err := sh.recordIdentity(sub); err != nil {
 		return nil, errors.Join(err, sub.Close())
 	}
-	sh.mirror.AssumeSealed(sub.Sealed().Epoch) // before the mirror advances past the seal
-	sh.mirror.AdoptHorizon(sub.Horizon())
+	sh.fed.AssumeSealed(sub.Sealed().Epoch) // before the fed shard advances past the seal
+	sh.fed.AdoptHorizon(sub.Horizon())
 	sh.confirmRetained(sub.StartOffset())
 	return sub, nil
 }

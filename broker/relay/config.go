@@ -20,7 +20,7 @@ type Config struct {
 	Self string
 	// Proxy is set if the upstream is the broker's own cluster. Errors then refer to brokers instead of a relay.
 	Proxy bool
-	// Shard is the base configuration of every mirror.
+	// Shard is the base configuration of every fed shard.
 	Shard stream.Config
 	// Gone is called when the relay stops serving a stream, before its subscriptions end. It must not block. Required.
 	Gone func(*Stream)

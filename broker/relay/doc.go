@@ -2,7 +2,7 @@
 // active shard it runs a feed: one upstream subscription that all local subscribers share. It forwards publishes.
 //
 // The package has no log or catalog, and leaves client connections and authorization to the protocol servers. Each feed
-// fills a mirror: a stream.Shard without a log, which provides the tail ring, subscriptions and lag limits.
+// fills a fed shard: a stream.Shard without a log, which provides the tail ring, subscriptions and lag limits.
 //
 // # Data flow
 //

@@ -22,8 +22,8 @@ const (
 	maxRetryDelay = 5 * time.Second
 )
 
-// feedMirror feeds the mirror from sub, and resubscribes after errors, until ctx ends or the stream is retired.
-func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
+// feedShard fills the fed shard from sub, and resubscribes after errors, until ctx ends or the stream is retired.
+func (sh *shard) feedShard(ctx context.Context, sub *client.Subscription) {
 	delays := sleep.Doubling(minRetryDelay, maxRetryDelay)
 	buffer := feedMemory{account: sh.stream.relay.cfg.Shard.Memory.Account(memory.Ingress, 0)}
 	defer buffer.account.Clear()
@@ -56,11 +56,11 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 				return
 			}
 			sh.stream.relay.cfg.Log.Warn("upstream subscription lost; retrying", slog.String("stream", sh.stream.Name.String()),
-				slog.Int("shard", int(sh.index)), slog.Uint64("position", sh.mirror.Mark()), slog.Any("error", err))
+				slog.Int("shard", int(sh.index)), slog.Uint64("position", sh.fed.Mark()), slog.Any("error", err))
 			if sleep.For(ctx, sleep.Jitter(delays.NextBackOff())) != nil {
 				return
 			}
-			sub, err = sh.subscribe(ctx, client.Resume(sh.mirror.Mark(), horizon))
+			sub, err = sh.subscribe(ctx, client.Resume(sh.fed.Mark(), horizon))
 			sh.feedDenial.Store(sh.stream.relay.asDenial(err))
 		}
 		sh.observeMark(sub.LiveOffset())
@@ -97,7 +97,7 @@ func isCursorError(err error) bool {
 	return ok
 }
 
-// feedFrames passes frames to the mirror, calling Feed once for each run of contiguous offsets.
+// feedFrames passes frames to the fed shard, calling Feed once for each run of contiguous offsets.
 func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 	m := &sh.stream.relay.cfg.Metrics.Relay
 	sh.noteFrameSizes(frames)
@@ -109,9 +109,9 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 		if len(run) == 0 {
 			return nil
 		}
-		err := sh.mirror.AwaitRoom(ctx)
+		err := sh.fed.AwaitRoom(ctx)
 		if err == nil {
-			err = sh.mirror.Feed(base, now, run)
+			err = sh.fed.Feed(base, now, run)
 		}
 		run = nil
 		return err
@@ -130,7 +130,7 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 				return err
 			}
 			if f.Gap > 0 { // upstream dropped records for this feed; subscribers read them as history if still retained
-				sh.advanceMirror(f.Base)
+				sh.advanceFedShard(f.Base)
 			} else if f.Skipped >= seglog.MinGap { // offsets that a restore skipped must not count as records
 				sh.bypassedOffsets.Add(f.Skipped)
 			}

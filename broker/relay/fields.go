@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/client"
 )
 
-// minReloadAge is the age below which CheckFields does not replace a mirror. Replacing it interrupts the stream's
-// subscribers, and the new mirror may attach to an old relay again.
+// minReloadAge is the age below which CheckFields does not replace a fed shard. Replacing it interrupts the stream's
+// subscribers, and the new fed shard may attach to an old relay again.
 const minReloadAge = 10 * time.Second
 
 var _ stream.FieldChecker = (*shard)(nil)

@@ -33,7 +33,7 @@ func (s *Stream) openShards(c *client.Client, count uint32) error {
 		var err error
 		if sh.forwarder, err = c.NewForwarder(upstreamName(s.Name)); err == nil {
 			sh.forwarder.OnShardsChanged(s.handleShardsChanged)
-			sh.mirror, err = stream.OpenMirror(s.mirrorConfig(i), stream.Mirrored{Proposer: sh, History: sh, Paced: true})
+			sh.fed, err = stream.OpenMirror(s.fedShardConfig(i), stream.Mirrored{Proposer: sh, History: sh, Paced: true})
 			if err != nil {
 				sh.forwarder.Close()
 			}

@@ -59,7 +59,7 @@ func (s *Stream) adopt(d client.Description) bool {
 // layoutOutdated reports whether a seal or an added shard shows that upstream has, or will soon have, a newer layout.
 func (s *Stream) layoutOutdated() bool {
 	l := layoutOf(s.Description())
-	return int(l.Shards) < len(s.shards()) || slices.ContainsFunc(s.shards(), func(sh *shard) bool { return l.Outdated(sh.mirror.SealedEpoch()) })
+	return int(l.Shards) < len(s.shards()) || slices.ContainsFunc(s.shards(), func(sh *shard) bool { return l.Outdated(sh.fed.SealedEpoch()) })
 }
 
 // followLayout refreshes the stream in the background for as long as its layout is outdated. A proxy has its broker's
@@ -121,6 +121,6 @@ func (r *Relay) requestPlacement(ctx context.Context, name stream.Name, via []st
 }
 
 func (sh *shard) handleSeal(m wire.ShardSealed) {
-	sh.mirror.FeedSeal(m)
+	sh.fed.FeedSeal(m)
 	sh.stream.followLayout()
 }

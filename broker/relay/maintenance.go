@@ -55,7 +55,7 @@ func (s *Stream) checkActive(now time.Time) bool {
 			continue
 		}
 		idle = false
-		if sh.mirror.Info().Subscriptions > 0 {
+		if sh.fed.Info().Subscriptions > 0 {
 			sh.restartFeed()
 		}
 	}
@@ -142,13 +142,13 @@ func (r *Relay) ringBytes() int64 {
 
 // trimRings shrinks the largest rings until the total is within Config.RingBytes. Evicted records are read as history.
 func (r *Relay) trimRings() {
-	var mirrors []*stream.Shard
+	var shards []*stream.Shard
 	var sizes []int64
 	total := int64(0)
 	for _, s := range r.openStreams() {
 		for _, m := range s.Mirrors() {
 			n := m.RingBytes()
-			mirrors, sizes, total = append(mirrors, m), append(sizes, n), total+n
+			shards, sizes, total = append(shards, m), append(sizes, n), total+n
 		}
 	}
 	ringBytes := r.ringBytes()
@@ -156,7 +156,7 @@ func (r *Relay) trimRings() {
 		return
 	}
 	limit := memory.FairShare(sizes, ringBytes)
-	for i, m := range mirrors {
+	for i, m := range shards {
 		if sizes[i] > limit {
 			m.TrimRing(limit)
 		}

@@ -76,7 +76,7 @@ func (sh *shard) readOldest() (uint64, error) {
 	}
 	var horizon client.Horizon
 	_, next, err := c.Read(ctx, upstreamName(sh.stream.Name), client.ReadConfig{Shard: sh.index, End: 1, Horizon: &horizon})
-	sh.mirror.AdoptHorizon(horizon)
+	sh.fed.AdoptHorizon(horizon)
 	if err == nil && next > 1 { // only control records were removed
 		return next, nil
 	}

@@ -55,7 +55,7 @@ func (sh *shard) PrepareMatching(ctx context.Context, start wire.Start, keys wir
 // resolveUpstream resolves a start position by subscribing upstream. If the ring lacks the resulting offset, it keeps
 // (parks) that subscription for the subscriber's first history read.
 func (sh *shard) resolveUpstream(ctx context.Context, start wire.Start, keys wire.KeyFilter) (stream.Prepared, error) {
-	removed := min(sh.oldest.Load(), sh.mirror.Mark())
+	removed := min(sh.oldest.Load(), sh.fed.Mark())
 	h, err := sh.openHistory(ctx, start, keys)
 	if start.Kind == wire.StartLast && isUnsupported(err) {
 		return stream.Prepared{}, errors.ErrUnsupported
@@ -72,7 +72,7 @@ func (sh *shard) resolveUpstream(ctx context.Context, start wire.Start, keys wir
 	} else if at.Offset < removed { // a read of those control records would hold a history slot until the next event
 		at.Offset, at.Skipped = removed, removed-at.Offset
 	}
-	if sh.mirror.Holds(at.Offset) {
+	if sh.fed.Holds(at.Offset) {
 		h.close()
 		return at, nil
 	}

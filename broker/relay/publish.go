@@ -12,7 +12,7 @@ import (
 // Publish implements stream.Place.
 func (sh *shard) Publish(p *stream.Publish) {
 	sh.touch()
-	sh.mirror.Publish(p)
+	sh.fed.Publish(p)
 }
 
 // Propose implements stream.Proposer. It forwards the batch upstream unchanged.

@@ -174,9 +174,9 @@ func (r *Relay) Drain(ctx context.Context, to []*stream.Moved) {
 	for _, s := range r.openStreams() {
 		for _, sh := range s.shards() {
 			if len(to) > 0 {
-				sh.mirror.Spread(stream.EndMoved, to)
+				sh.fed.Spread(stream.EndMoved, to)
 			}
-			_ = sh.mirror.Close(ctx, stream.EndShutdown) // Close fails only with uncommitted appends, which a mirror never has
+			_ = sh.fed.Close(ctx, stream.EndShutdown) // Close fails only with uncommitted appends, which a fed shard never has
 		}
 	}
 }
@@ -191,7 +191,7 @@ func (r *Relay) Close() {
 	r.mu.Unlock()
 	for _, s := range r.openStreams() {
 		for _, sh := range s.shards() {
-			_ = sh.mirror.CloseLog() // cannot fail, because closing a relayed shard's history is a no-op
+			_ = sh.fed.CloseLog() // cannot fail, because closing a relayed shard's history is a no-op
 		}
 	}
 	for _, u := range upstreams {

@@ -31,8 +31,8 @@ func (r *Relay) TopicConfig(name stream.Name) string {
 	return ""
 }
 
-// mirrorConfig combines the relay's configuration with upstream's settings for the stream.
-func (s *Stream) mirrorConfig(index uint32) stream.Config {
+// fedShardConfig combines the relay's configuration with upstream's settings for the stream.
+func (s *Stream) fedShardConfig(index uint32) stream.Config {
 	cfg := s.relay.cfg.Shard
 	cfg.Name, cfg.Shard, cfg.Queue, cfg.MaxAge = s.Name, index, mergeQueueSettings(cfg.Queue, s.details.Load()), s.maxAge()
 	if d := s.details.Load(); d != nil {
@@ -46,7 +46,7 @@ func (s *Stream) reconfigure() error {
 	s.growMu.Lock()
 	defer s.growMu.Unlock()
 	for _, sh := range s.shards() {
-		if err := sh.mirror.Reconfigure(s.mirrorConfig(sh.index)); err != nil {
+		if err := sh.fed.Reconfigure(s.fedShardConfig(sh.index)); err != nil {
 			return err
 		}
 	}
@@ -60,11 +60,11 @@ func (s *Stream) dropCompacted(before, after *wire.StreamDetails) {
 		return
 	}
 	for _, sh := range s.shards() {
-		end := sh.mirror.Mark()
+		end := sh.fed.Mark()
 		if previous := sh.refreshedMark.Swap(end); before != nil && before.Compacted {
 			end = min(end, previous)
 		}
-		sh.mirror.DropCopiesBefore(max(end, 1) - 1) // the newest record is never removed
+		sh.fed.DropCopiesBefore(max(end, 1) - 1) // the newest record is never removed
 	}
 }
 
@@ -89,11 +89,11 @@ func (sh *shard) confirmRetained(offset uint64) {
 // ring knows only when records reached the relay, not their age. For a stream with an age limit, records that predate
 // the feed are therefore served only if upstream has recently confirmed that it retains them.
 func (sh *shard) canServeFromRing(ctx context.Context, offset uint64) bool {
-	if !sh.mirror.Holds(offset) || sh.stream.maxAge() != 0 && offset < sh.liveFrom.Load() && !sh.retentionConfirmation.Load().covers(offset) {
+	if !sh.fed.Holds(offset) || sh.stream.maxAge() != 0 && offset < sh.liveFrom.Load() && !sh.retentionConfirmation.Load().covers(offset) {
 		return false
 	}
 	if offset >= sh.oldest.Load() && offset < sh.knownMark() {
 		_ = sh.refreshOldest(ctx) // the last known offset applies, so that the ring stays readable while upstream is unreachable
 	}
-	return offset >= max(sh.oldest.Load(), sh.mirror.Cleaned())
+	return offset >= max(sh.oldest.Load(), sh.fed.Cleaned())
 }

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// shard is one relayed shard. It is a stream.Place for package service, and the Proposer and History of its mirror.
+// shard is one relayed shard. It is a stream.Place for package service, and the Proposer and History of its fed shard.
 type shard struct {
 	refreshedMark atomic.Uint64 // the committed mark at the last refresh of a compacted stream
 
@@ -17,13 +17,13 @@ type shard struct {
 
 	stream    *Stream
 	index     uint32
-	mirror    *stream.Shard
+	fed       *stream.Shard
 	forwarder *client.Forwarder
 
 	openedAt        time.Time
 	lastUsed        atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after openedAt
 	inFlight        atomic.Int64  // publishes that upstream has not acknowledged
-	bypassedOffsets atomic.Uint64 // number of offsets that the mirror skipped without receiving records
+	bypassedOffsets atomic.Uint64 // number of offsets that the fed shard skipped without receiving records
 	upstreamMark    atomic.Uint64 // the highest committed mark that upstream has reported
 	fieldsOmitted   atomic.Bool   // whether any record came from an upstream that omits nulls and producer times
 
@@ -61,7 +61,7 @@ func (sh *shard) Here() (*stream.Shard, *stream.Elsewhere) {
 	if sh.stream.Retired() {
 		return nil, &stream.Elsewhere{Reason: stream.ReasonMoving}
 	}
-	return sh.mirror, nil
+	return sh.fed, nil
 }
 
 // Generation implements stream.Place. It returns 0, because a relay does not track the shard's owner.
@@ -72,11 +72,11 @@ func (sh *shard) touch() { sh.lastUsed.Store(int64(time.Since(sh.openedAt))) }
 
 // isIdle reports whether the shard has no subscriptions or publishes and has been unused beyond the given duration.
 func (sh *shard) isIdle(now time.Time, within time.Duration) bool {
-	return sh.mirror.Info().Subscriptions == 0 && sh.inFlight.Load() == 0 && now.Sub(sh.openedAt)-time.Duration(sh.lastUsed.Load()) > within
+	return sh.fed.Info().Subscriptions == 0 && sh.inFlight.Load() == 0 && now.Sub(sh.openedAt)-time.Duration(sh.lastUsed.Load()) > within
 }
 
 // knownMark returns upstream's committed mark as far as the relay knows it.
-func (sh *shard) knownMark() uint64 { return max(sh.upstreamMark.Load(), sh.mirror.Mark()) }
+func (sh *shard) knownMark() uint64 { return max(sh.upstreamMark.Load(), sh.fed.Mark()) }
 
 func (sh *shard) observeMark(end uint64) {
 	for {

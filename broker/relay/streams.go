@@ -56,17 +56,17 @@ func (s *Stream) Places() []stream.Place {
 	return out
 }
 
-// Mirrors returns the mirrors of the stream's shards in order.
+// Mirrors returns the stream's fed shards in order.
 func (s *Stream) Mirrors() []*stream.Shard {
 	shards := s.shards()
 	out := make([]*stream.Shard, len(shards))
 	for i, sh := range shards {
-		out[i] = sh.mirror
+		out[i] = sh.fed
 	}
 	return out
 }
 
-// Hidden returns the number of offsets that a shard's mirror skipped without receiving their records.
+// Hidden returns the number of offsets that a fed shard skipped without receiving their records.
 func (s *Stream) Hidden(shard int) uint64 { return s.shards()[shard].bypassedOffsets.Load() }
 
 func (r *Relay) newStream(ctx context.Context, name stream.Name) (*Stream, error) {
@@ -105,7 +105,7 @@ func (s *Stream) discard() { discardShards(s.shards()) }
 
 func discardShards(shards []*shard) {
 	for _, sh := range shards {
-		_ = sh.mirror.CloseLog() // cannot fail, because closing a relayed shard's history is a no-op
+		_ = sh.fed.CloseLog() // cannot fail, because closing a relayed shard's history is a no-op
 		sh.forwarder.Close()
 	}
 }
@@ -133,18 +133,18 @@ func (s *Stream) close(reason stream.EndReason) {
 	defer cancel()
 	for _, sh := range s.shards() {
 		sh.stopFeed()
-		_ = sh.mirror.Close(ctx, reason) // Close fails only with uncommitted appends, which a mirror never has
+		_ = sh.fed.Close(ctx, reason) // Close fails only with uncommitted appends, which a fed shard never has
 	}
 	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
 	for _, sh := range s.shards() {
-		for ctx.Err() == nil && sh.mirror.Info().Subscriptions > 0 {
+		for ctx.Err() == nil && sh.fed.Info().Subscriptions > 0 {
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
 			}
 		}
-		_ = sh.mirror.CloseLog() // cannot fail, because closing a relayed shard's history is a no-op
+		_ = sh.fed.CloseLog() // cannot fail, because closing a relayed shard's history is a no-op
 		sh.forwarder.Close()
 	}
 }

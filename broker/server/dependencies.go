@@ -42,11 +42,11 @@ type Description struct {
 	Details wire.StreamDetails
 }
 
-// Proxy mirrors shards that other brokers of the cluster lead. The server authorizes each subscriber first.
+// Proxy serves shards that other brokers of the cluster lead. The server authorizes each subscriber first.
 type Proxy interface {
 	// Available reports whether all brokers support proxying. It does not block.
 	Available() bool
-	// Mirror returns the local mirror of a shard. An error is a *stream.Error.
+	// Mirror returns the fed shard for a shard that another broker leads. An error is a *stream.Error.
 	Mirror(ctx context.Context, st *stream.Stream, shard uint32) (stream.Place, error)
 }
 

@@ -10,16 +10,16 @@ import (
 )
 
 type fakeProxy struct {
-	mixed  atomic.Bool
-	mirror atomic.Pointer[stream.Shard]
-	calls  atomic.Int64
+	mixed atomic.Bool
+	fed   atomic.Pointer[stream.Shard]
+	calls atomic.Int64
 }
 
 func (p *fakeProxy) Available() bool { return !p.mixed.Load() }
 
 func (p *fakeProxy) Mirror(context.Context, *stream.Stream, uint32) (stream.Place, error) {
 	p.calls.Add(1)
-	return p.mirror.Load(), nil
+	return p.fed.Load(), nil
 }
 
 // startProxy serves the stream s, which b1 leads.
@@ -31,7 +31,7 @@ func startProxy(t *testing.T, always bool) (*harness, *fakeProxy) {
 		c.Proxy, c.AlwaysProxy = p, always
 	})
 	h.dir.brokers = []wire.Broker{{NodeID: "b1", Addr: "b1.example:5000"}}
-	p.mirror.Store(shardsOf(h.memory("mirror", 1, nil))[0])
+	p.fed.Store(shardsOf(h.memory("mirror", 1, nil))[0])
 	h.places("s", &fakePlace{
 		elsewhere: stream.Elsewhere{NodeID: "b1", Addr: "b1.example:5000"}, owner: &stream.Owner{NodeID: "b1", Addr: "b1.example:5000"},
 	})
@@ -67,7 +67,7 @@ func TestProxyOrRedirect(t *testing.T) {
 			}
 			k.send(&wire.Subscribe{TenantID: testTenant, Namespace: "default", Stream: "s", ProxyFor: c.proxyFor})
 			if got := k.message(); got.MessageType() != c.want || (p.calls.Load() > 0) != (c.want == "subscribed") {
-				t.Errorf("got %+v after %d mirror lookups, want %s", got, p.calls.Load(), c.want)
+				t.Errorf("got %+v after %d fed shard lookups, want %s", got, p.calls.Load(), c.want)
 			}
 		})
 	}

@@ -157,7 +157,7 @@ func (s *Shard) waitForBlockers(since time.Time, publishes int) error {
 	return nil
 }
 
-// AwaitRoom implements the Block policy for a mirror. It waits until no subscription's queue is full, and times out
+// AwaitRoom implements the Block policy for a fed shard. It waits until no subscription's queue is full, and times out
 // those that stay full for BlockTimeout. Only the goroutine that calls Feed may call it.
 func (s *Shard) AwaitRoom(ctx context.Context) error {
 	if !s.blockers.active() {

@@ -11,7 +11,7 @@ import (
 
 // Bounds are the offsets at which a shard begins and ends. Oldest <= End <= Mark.
 type Bounds struct {
-	// Oldest is the first readable offset. A mirror reports the last one that it knows, which may be lower.
+	// Oldest is the first readable offset. A fed shard reports the last one that it knows, which may be lower.
 	Oldest uint64
 	// End is the offset after the last event. Only generation-start records and offset gaps lie between it and Mark.
 	End uint64
@@ -72,7 +72,7 @@ func (s *Shard) Bounds(ctx context.Context) (Bounds, error) {
 }
 
 // ConfirmMark returns nil once the committed mark includes every write that completed before the call. Without it, the
-// mark of a deposed leader or of a database's mirror can be stale. It fails on a mirror of another broker's shard.
+// mark of a deposed leader or of a database's fed shard can be stale. It fails on a shard that another broker feeds.
 func (s *Shard) ConfirmMark(ctx context.Context) error { return s.writer.confirmLeader(ctx) }
 
 // RemovedOnlyControl reports whether a reader at offset can continue at oldest, because the offsets between them are

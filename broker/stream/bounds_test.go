@@ -49,7 +49,7 @@ func (h *remoteHistory) Bounds(context.Context) (Bounds, error) {
 	return h.bounds, nil
 }
 
-func TestMirrorRequestsItsBoundsOnlyUntilAnEventArrives(t *testing.T) {
+func TestFedShardRequestsItsBoundsOnlyUntilAnEventArrives(t *testing.T) {
 	source := &remoteHistory{fakeLog: &fakeLog{}, bounds: Bounds{Oldest: 2, End: 5, Mark: 100}}
 	s, err := OpenMirror(Config{Name: Name{"t1", "default", "s"}}, Mirrored{Proposer: &sink{}, History: source, Next: 100})
 	testkit.Must(t, err)

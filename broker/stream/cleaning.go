@@ -16,7 +16,7 @@ type cleaning struct {
 	version           atomic.Uint64
 	tombstoneLifetime atomic.Int64           // the current Config.TombstoneLifetime
 	cleanedBeforePass atomic.Pointer[uint64] // nil unless a pass is running
-	sourceCleaned     atomic.Uint64          // a mirror's Shard.Cleaned
+	sourceCleaned     atomic.Uint64          // a fed shard's Shard.Cleaned
 }
 
 // Cleaning returns the link between the shard and the broker's cleaner.

@@ -76,7 +76,7 @@ func TestReadsOfCompactedLogAreBatched(t *testing.T) {
 }
 
 func TestJumpInvalidatesCachedHistory(t *testing.T) {
-	s := openMirror(t, Config{}, newReplicaLog(5), nil)
+	s := openFedShard(t, Config{}, newReplicaLog(5), nil)
 	before, _ := s.HistoryVersion(0)
 	err := s.Jump(s.Mark())
 	if after, _ := s.HistoryVersion(0); err != nil || after == before {

@@ -35,7 +35,7 @@ type Config struct {
 	// MaxBytes, if not 0, is the size at which the shard rejects publishes. A memory shard with this limit never evicts
 	// records to free space. For a replica, the Proposer enforces the limit.
 	MaxBytes int64
-	// MaxAge is the age at which records leave the ring of a memory shard or a mirror, or 0 for no limit. A mirror then
+	// MaxAge is the age at which records leave the ring of a memory shard or a fed shard, or 0 for no limit. A fed shard then
 	// reads them from its history. Other shards use the retention of their log (see Shard.Retain).
 	MaxAge time.Duration
 	// Compress sends compressed frames to the subscriptions that can read them.

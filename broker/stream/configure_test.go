@@ -87,10 +87,10 @@ func TestMemoryShardExpiresRecords(t *testing.T) {
 	})
 }
 
-func TestMirrorReadsExpiredRecordsFromHistory(t *testing.T) {
+func TestFedShardReadsExpiredRecordsFromHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := newReplicaLog(0)
-		s := openMirror(t, Config{MaxAge: time.Minute}, log, nil)
+		s := openFedShard(t, Config{MaxAge: time.Minute}, log, nil)
 		sub := subscribe(t, s, offered(1))
 		base, _ := writeSource(t, log, false, "history")
 		if err := s.Feed(base, time.Now().UnixMicro(), []wire.Records{records("ring")}); err != nil {

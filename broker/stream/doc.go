@@ -11,7 +11,7 @@
 //     staged bytes, advances the committed mark, wakes the watchers and calls Publish.Done, in that order.
 //   - A replica ([OpenReplica]) passes publishes to a [Proposer] and receives committed entries through [Shard.Apply].
 //     A follower fills the ring only while it has subscriptions.
-//   - A mirror ([OpenMirror]) receives records that are stored in a database or on another broker through [Shard.Feed].
+//   - A fed shard ([OpenMirror]) receives records that are stored in a database or on another broker through [Shard.Feed].
 //
 // # Invariants
 //

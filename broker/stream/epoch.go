@@ -73,7 +73,7 @@ func (s *Shard) SealedEpoch() uint32 {
 	return max(epoch, s.assumedSeal.Load())
 }
 
-// AssumeSealed raises the SealedEpoch of a mirror or a memory shard, which have no durable state.
+// AssumeSealed raises the SealedEpoch of a fed shard or a memory shard, which have no durable state.
 func (s *Shard) AssumeSealed(epoch uint32) {
 	for old := s.assumedSeal.Load(); old < epoch && !s.assumedSeal.CompareAndSwap(old, epoch); {
 		old = s.assumedSeal.Load()

@@ -3,7 +3,7 @@ package stream
 import "sync/atomic"
 
 // externalWriter is the writer of a shard whose records are ordered elsewhere: by a Raft group for a replica, or by a
-// database or an upstream broker for a mirror.
+// database or an upstream broker for a fed shard.
 type externalWriter struct {
 	appender
 	proposer                  Proposer
@@ -15,12 +15,12 @@ type externalWriter struct {
 	sealed        bool // whether writes are rejected permanently; used only by the caller of Apply or Feed
 }
 
-// asExternalWriter returns the writer of a replica or mirror.
+// asExternalWriter returns the writer of a replica or fed shard.
 func (s *Shard) asExternalWriter() *externalWriter {
 	switch w := s.writer.(type) {
 	case *replicaShard:
 		return &w.externalWriter
-	case *mirrorShard:
+	case *fedShard:
 		return &w.externalWriter
 	}
 	panic("stream: the shard is neither a replica nor a mirror")

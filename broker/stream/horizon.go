@@ -37,7 +37,7 @@ func (s *Shard) Purged() uint64 {
 	return max(s.compactionMarks().Purged, s.Tables().PurgedBeforeRestore())
 }
 
-// AdoptHorizon raises a mirror's Cleaned to a horizon that its source has issued. Earlier offsets are then read from the
+// AdoptHorizon raises a fed shard's Cleaned to a horizon that its source has issued. Earlier offsets are then read from the
 // source.
 func (s *Shard) AdoptHorizon(h wire.Horizon) {
 	for cleaned := &s.cleaning.sourceCleaned; ; {

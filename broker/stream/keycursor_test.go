@@ -323,8 +323,8 @@ func TestFeedRemembersItsLongestQuietRanges(t *testing.T) {
 	}
 }
 
-func TestFilteredSubscriberReadsWhatAMirrorJumpedOver(t *testing.T) {
-	source, s, _ := openMirrorOfKeys(t)
+func TestFilteredSubscriberReadsWhatAFedShardJumpedOver(t *testing.T) {
+	source, s, _ := openFedShardOfKeys(t)
 	c := subscribeKeys(t, s, 1, wire.Start{}, "a")
 	c.drain(t)
 	publishRecords(t, source, keyedBatch("", "b", "a", "b"))
@@ -507,22 +507,22 @@ func TestQuietSubscriberHasNoGapWhenItsFeedDropsAMatch(t *testing.T) {
 	}
 }
 
-// openMirrorOfKeys returns a mirror of a new source, and a function that commits a batch to both.
-func openMirrorOfKeys(t *testing.T) (source, mirror *Shard, feed func(keys ...string)) {
+// openFedShardOfKeys returns a fed shard of a new source, and a function that commits a batch to both.
+func openFedShardOfKeys(t *testing.T) (source, fed *Shard, feed func(keys ...string)) {
 	t.Helper()
 	log := &fakeLog{auto: true}
 	source = openShard(t, Config{}, log)
-	mirror, err := OpenMirror(Config{PollInterval: time.Hour}, Mirrored{Proposer: struct{ Proposer }{}, History: log})
+	fed, err := OpenMirror(Config{PollInterval: time.Hour}, Mirrored{Proposer: struct{ Proposer }{}, History: log})
 	testkit.Must(t, err)
-	t.Cleanup(func() { closeShard(t, mirror, EndShutdown) })
-	return source, mirror, func(keys ...string) {
+	t.Cleanup(func() { closeShard(t, fed, EndShutdown) })
+	return source, fed, func(keys ...string) {
 		publishRecords(t, source, keyedBatch("", keys...))
-		testkit.Must(t, mirror.Feed(mirror.Mark(), 1, []wire.Records{keyedBatch("", keys...)}))
+		testkit.Must(t, fed.Feed(fed.Mark(), 1, []wire.Records{keyedBatch("", keys...)}))
 	}
 }
 
-func TestQuietSubscriberReadsOnlyTheHistoryThatAMirrorJumpedOver(t *testing.T) {
-	source, s, feed := openMirrorOfKeys(t)
+func TestQuietSubscriberReadsOnlyTheHistoryThatAFedShardJumpedOver(t *testing.T) {
+	source, s, feed := openFedShardOfKeys(t)
 	c := subscribeKeys(t, s, 1, wire.Start{}, "a")
 	feed("b", "b", "b")
 	publishRecords(t, source, keyedBatch("", "b", "a"))

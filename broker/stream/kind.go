@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// writer orders a shard's publishes and commands. A memory or durable shard uses a sequencer. A replica or mirror uses
+// writer orders a shard's publishes and commands. A memory or durable shard uses a sequencer. A replica or fed shard uses
 // an externalWriter, which passes them to a Proposer.
 type writer interface {
 	publish(p *Publish)

@@ -1,6 +1,6 @@
 package stream
 
-// Lead makes a replica or mirror accept subscriptions. A replica must first have applied all committed entries.
+// Lead makes a replica or fed shard accept subscriptions. A replica must first have applied all committed entries.
 func (s *Shard) Lead() {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()

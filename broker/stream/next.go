@@ -92,7 +92,7 @@ func (s *Subscription) Direct(maxBytes int) (Piece, bool) {
 		return p, status == Ready && len(p.Bytes) <= maxBytes
 	}
 	if s.stopReason.Load() != 0 || s.blockTimedOut.Load() || s.overLimit || s.next.Load() >= s.readLimit() {
-		return Piece{}, false // on a mirror, the cursor may be beyond the read limit (see SubscribeOptions.Live)
+		return Piece{}, false // on a fed shard, the cursor may be beyond the read limit (see SubscribeOptions.Live)
 	}
 	if s.cursor.chunk == nil && !s.enterRing() {
 		return Piece{}, false

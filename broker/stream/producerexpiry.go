@@ -44,7 +44,7 @@ func cutoffOf(command *shardstate.Command) (producerCutoff, bool) {
 // Replicas apply it from the Raft log, so their memory and clocks do not affect their state.
 type producerExpiry struct {
 	shard     *Shard
-	producers *producers  // nil for a mirror
+	producers *producers  // nil for a fed shard
 	loaded    int64       // size of the state when the shard opened
 	full      atomic.Bool // set while recent entries fill the allowance, so new producers are rejected
 

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/format/shardstate"
 )
 
-// Proposer submits the publishes of a replica to its Raft group, or those of a mirror to its source.
+// Proposer submits the publishes of a replica to its Raft group, or those of a fed shard to its source.
 type Proposer interface {
 	// Propose must not block. It calls p.Done exactly once, with the result of the write (see [Shard.Apply]), a
 	// rejection, or an error that wraps ErrOutcomeUnknown.

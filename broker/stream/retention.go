@@ -18,7 +18,7 @@ const (
 	maxRetentionWait = time.Minute
 )
 
-// retention schedules the retention checks of a durable shard's log, or of the ring of a memory shard or mirror.
+// retention schedules the retention checks of a durable shard's log, or of the ring of a memory shard or fed shard.
 type retention struct {
 	mu              iolock.Mutex // held during a check, so that Close waits for it
 	log             *seglog.Log

@@ -6,11 +6,11 @@ import "felix.dev/felix/broker/wire"
 type finishedEpoch struct {
 	epoch uint32
 	tail  uint64
-	// end is the offset that a cursor must reach. It differs from tail on a mirror, which receives no control records.
+	// end is the offset that a cursor must reach. It differs from tail on a fed shard, which receives no control records.
 	end uint64
 }
 
-// FeedSeal passes a notice of the source to a mirror's subscribers. The records that preceded the notice must have been
+// FeedSeal passes a notice of the source to a fed shard's subscribers. The records that preceded the notice must have been
 // fed. Only the goroutine that calls Feed may call it.
 func (s *Shard) FeedSeal(m wire.ShardSealed) {
 	s.AssumeSealed(m.Epoch)
@@ -67,7 +67,7 @@ func (s *Subscription) SealNotice() (m wire.ShardSealed, due bool) {
 	return m, m != s.sentSeal
 }
 
-// LagsBehind reports whether the subscription began on a mirror, follower or standby that may have lacked records below
+// LagsBehind reports whether the subscription began on a fed shard, follower or standby that may have lacked records below
 // a sealed tail. Call it before Next.
 func (s *Subscription) LagsBehind(tail uint64) bool {
 	if s.opts.Following != nil || !s.shard.store.isRemote() && s.shard.Role().Standby {

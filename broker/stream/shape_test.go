@@ -161,7 +161,7 @@ func eventLines(t *testing.T, b []byte, allowed wire.Flags) string {
 }
 
 func TestEventShapesOfJoinedPublishes(t *testing.T) {
-	s := openMirror(t, Config{}, newReplicaLog(0), new(sink))
+	s := openFedShard(t, Config{}, newReplicaLog(0), new(sink))
 	if err := s.Feed(0, 9, []wire.Records{withAttributes(records("a"), "p", "k"), records("b"), withAttributes(records("c"), "q", "")}); err != nil {
 		t.Fatal(err)
 	}

@@ -54,7 +54,7 @@ type Shard struct {
 		byID  map[uint64]*Subscription
 		queue Queue     // the current Config.Queue
 		end   EndReason // why the subscriptions were ended; once set, new ones are rejected
-		// leading is false while a replica or mirror rejects new subscriptions because it is not the leader.
+		// leading is false while a replica or fed shard rejects new subscriptions because it is not the leader.
 		leading bool
 		// endedBytes is the total that was delivered to subscriptions that are no longer in byID.
 		endedBytes uint64

@@ -12,12 +12,12 @@ type stagingCursor struct {
 }
 
 // appender assigns offsets and encodes write groups. Only one goroutine uses it at a time: the sequencer, the caller of
-// Apply on a replica, or the caller of Feed on a mirror.
+// Apply on a replica, or the caller of Feed on a fed shard.
 type appender struct {
 	shard     *Shard
 	next      uint64 // offset of the next record
 	staging   stagingCursor
-	producers *producers // deduplication state; nil for a mirror
+	producers *producers // deduplication state; nil for a fed shard
 }
 
 // destination selects where frames are staged.
@@ -114,7 +114,7 @@ const maxJoinedBytes = wire.MaxPayload / 4
 
 // joinMetadata returns the merged metadata and the append time of publishes. The next call overwrites the metadata.
 func (g *writeGroup) joinMetadata(publishes []*Publish, now int64) (wire.Metadata, int64) {
-	// A mirror's batches carry timestamps as metadata. If all have the same timestamp and no other metadata, use it as
+	// A fed shard's batches carry timestamps as metadata. If all have the same timestamp and no other metadata, use it as
 	// the append time and omit the metadata, so that delivery need not re-encode the frame.
 	first, uniform := publishes[0].Records.Meta.OnlyTime()
 	for i := 1; uniform && i < len(publishes); i++ {

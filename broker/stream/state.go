@@ -24,16 +24,16 @@ type committedState struct {
 	current atomic.Pointer[shardstate.State]
 	epoch   atomic.Uint64
 	freed   bool                             // the shard was deleted and current was cleared; guarded by mu
-	store   atomic.Pointer[shardstate.Store] // the store passed to SetStateStore; nil except on a mirror
+	store   atomic.Pointer[shardstate.Store] // the store passed to SetStateStore; nil except on a fed shard
 }
 
 // LeaderConfirmer is a Proposer that supports linearizable reads.
 type LeaderConfirmer interface {
-	// ConfirmLeader returns nil if this replica or mirror has applied every write that completed before the call.
+	// ConfirmLeader returns nil if this replica or fed shard has applied every write that completed before the call.
 	ConfirmLeader(ctx context.Context) error
 }
 
-// SetStateStore makes a mirror pass Submit and ReadState to store.
+// SetStateStore makes a fed shard pass Submit and ReadState to store.
 func (s *Shard) SetStateStore(store shardstate.Store) { s.state.store.Store(&store) }
 
 // StateStore returns the store that was passed to SetStateStore, or nil.

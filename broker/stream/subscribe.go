@@ -30,7 +30,7 @@ type SubscribeOptions struct {
 	Seals bool
 	// SealedTail is the shard's newest sealed tail in the catalog. A restored or recovered shard can lack that seal.
 	SealedTail uint64
-	// Live is the source's committed mark, which can be ahead of a mirror's. Start offsets up to Live are accepted.
+	// Live is the source's committed mark, which can be ahead of a fed shard's. Start offsets up to Live are accepted.
 	Live uint64
 	// Skipped is the number of removed control records between the client's start offset and Start.
 	Skipped uint64

@@ -63,7 +63,7 @@ type Subscription struct {
 	endOffset  atomic.Uint64 // offset at which delivery ends after Unlead; MaxUint64 until then
 	moved      atomic.Pointer[Moved]
 	stopError  atomic.Pointer[wire.ErrorMsg]
-	// readCtx ends when history reads are no longer needed. It is nil unless the shard is a mirror.
+	// readCtx ends when history reads are no longer needed. It is nil unless the shard is a fed shard.
 	readCtx    context.Context
 	cancelRead context.CancelFunc
 

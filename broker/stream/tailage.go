@@ -31,7 +31,7 @@ func (t *tail) firstArrivalAfter(cutoff time.Time) (offset uint64, later time.Du
 	return 0, 0, false
 }
 
-// setTailMaxAge sets the age at which records leave the ring of a memory shard or mirror. It is enforced until Close.
+// setTailMaxAge sets the age at which records leave the ring of a memory shard or fed shard. It is enforced until Close.
 func (s *Shard) setTailMaxAge(maxAge time.Duration) {
 	if s.retention.tailMaxAge.Swap(int64(maxAge)) != int64(maxAge) {
 		s.checkTailAge()

@@ -24,8 +24,8 @@ const (
 type Location struct {
 	Stream *stream.Stream
 	Index  uint32
-	Place  stream.Place      // the handle of the shard or of its mirror
-	Shard  *stream.Shard     // the local shard, or a local read-only copy (mirror) of a remote one
+	Place  stream.Place      // the handle of the shard or of its fed shard
+	Shard  *stream.Shard     // the local shard, or a fed shard if another broker leads it
 	Leader *stream.Elsewhere // the remote leader, or the reason why there is no leader
 }
 
@@ -42,16 +42,16 @@ func (s *Service) Lookup(t wire.Target) (*stream.Stream, error) {
 }
 
 // Resolve locates a shard for any operation except a publish, which the shard handle forwards itself. If another broker
-// leads the shard and useMirror returns true for that broker, Resolve opens a local mirror. useMirror may be nil. To
-// prevent loops, peer brokers are never served from a mirror.
-func (c *Conn) Resolve(st *stream.Stream, index uint32, useMirror func(leader string) bool) (at Location, err error) {
+// leads the shard and useProxy returns true for that broker, Resolve opens a local fed shard. useProxy may be nil. To
+// prevent loops, peer brokers are never served from a fed shard.
+func (c *Conn) Resolve(st *stream.Stream, index uint32, useProxy func(leader string) bool) (at Location, err error) {
 	place, ok := st.Place(index)
 	if !ok {
 		return at, noSuchShard(index, st)
 	}
 	shard, leader := place.Here()
 	proxy := c.svc.Proxy
-	if shard == nil && leader.NodeID != "" && useMirror != nil && proxy != nil && !c.IsPeer() && useMirror(leader.NodeID) && proxy.Available() {
+	if shard == nil && leader.NodeID != "" && useProxy != nil && proxy != nil && !c.IsPeer() && useProxy(leader.NodeID) && proxy.Available() {
 		ctx, cancel := context.WithTimeout(c.ctx, c.svc.PrepareWait)
 		defer cancel()
 		if place, err = proxy.Mirror(ctx, st, index); err != nil {

@@ -22,15 +22,15 @@ type origin struct {
 	index       uint32
 }
 
-// RegisterInsteadOfProxying is like RegisterOnFollower, for a subscriber that Conn.Resolve would serve from a mirror. The
-// caller must use that mirror if the result is nil.
-func (src *Source) RegisterInsteadOfProxying(st *stream.Stream, index uint32, o stream.SubscribeOptions, useMirror func(leader string) bool) (sub *Subscription) {
+// RegisterInsteadOfProxying is like RegisterOnFollower, for a subscriber that Conn.Resolve would serve from a fed shard. The
+// caller must use that fed shard if the result is nil.
+func (src *Source) RegisterInsteadOfProxying(st *stream.Stream, index uint32, o stream.SubscribeOptions, useProxy func(leader string) bool) (sub *Subscription) {
 	c := src.opened.conn
 	if !src.isReplicated(st) {
 		return nil
 	}
 	at, err := c.Resolve(st, index, nil)
-	if err != nil || at.Shard != nil || at.Leader.NodeID == "" || !useMirror(at.Leader.NodeID) {
+	if err != nil || at.Shard != nil || at.Leader.NodeID == "" || !useProxy(at.Leader.NodeID) {
 		return nil
 	}
 	if c.admissions.try(func() { sub = src.RegisterOnFollower(at, o) }); sub != nil {
@@ -44,7 +44,7 @@ func (src *Source) isReplicated(st *stream.Stream) bool {
 	return st.Durability == stream.Quorum && !src.opened.target.Cache
 }
 
-// PrefersLocalReplica reports whether the broker may move the subscriber between the local replica and a mirror.
+// PrefersLocalReplica reports whether the broker may move the subscriber between the local replica and a fed shard.
 func (sub *Subscription) PrefersLocalReplica() bool { return sub.origin != nil }
 
 // MustContinue reports whether an end concerns only the local replica, so that a proxied subscriber must not notice it.
@@ -72,7 +72,7 @@ func (sub *Subscription) Retain() (release func()) {
 	}
 }
 
-// Continue returns a subscription with the same ID at the cursor of sub, for whose end MustContinue was true. Like a mirror,
+// Continue returns a subscription with the same ID at the cursor of sub, for whose end MustContinue was true. Like a fed shard,
 // it waits for a leader until ctx ends. hasHorizon specifies whether the subscriber has received a compaction horizon.
 func (sub *Subscription) Continue(ctx context.Context, hasHorizon bool) (*Subscription, error) {
 	for delays := sleep.Doubling(minContinueDelay, maxContinueDelay); ; {

@@ -128,7 +128,7 @@ func (t *tenant) leavePageReader(id pageReaderID) {
 	}
 }
 
-// readPage reads a page under a temporary subscription, which resolves the start position and keeps a mirror updated.
+// readPage reads a page under a temporary subscription, which resolves the start position and keeps a fed shard updated.
 func (src *Source) readPage(index uint32, from wire.Start, limit int) (*Page, error) {
 	sub, err := src.Subscribe(index, from, nil)
 	if err != nil {
@@ -141,7 +141,7 @@ func (src *Source) readPage(index uint32, from wire.Start, limit int) (*Page, er
 	}
 	ctx, cancel := context.WithTimeout(src.opened.conn.ctx, src.opened.conn.svc.PrepareWait)
 	defer cancel()
-	// Wait for the records, because a newly opened mirror may still be receiving them.
+	// Wait for the records, because a newly opened fed shard may still be receiving them.
 	if poll(ctx, func() bool { return shard.Mark() >= min(page.End, page.Next+uint64(limit)) }) {
 		page.Records, page.Next, err = shard.Read(ctx, stream.ReadOptions{
 			From: page.Next, End: page.End, MaxRecords: limit, MaxBytes: pageBytes, Keys: src.Keys(), Horizon: page.Horizon,

@@ -10,7 +10,7 @@ import (
 // proxyReturnInterval is long, because a replica that keeps falling behind delays its subscribers each time.
 const proxyReturnInterval = 30 * time.Second
 
-// PreferLocalReplica lets a mirror's subscription move to the local replica once that is readable. It must precede Start, and
+// PreferLocalReplica lets a fed shard's subscription move to the local replica once that is readable. It must precede Start, and
 // has no effect on other subscriptions. at is the argument of Register.
 func (src *Source) PreferLocalReplica(sub *Subscription, at *Location) {
 	if src.opened.conn.svc.Followers != nil && src.isReplicated(at.Stream) && at.Shard.IsMirror() {
@@ -18,15 +18,15 @@ func (src *Source) PreferLocalReplica(sub *Subscription, at *Location) {
 	}
 }
 
-// returnToLocalReplicas ends the mirrors' subscriptions that a local replica can serve, so that they continue there.
+// returnToLocalReplicas ends the fed shards' subscriptions that a local replica can serve, so that they continue there.
 func (s *Service) returnToLocalReplicas(ctx context.Context) {
-	byMirror := map[*stream.Shard][]*Subscription{}
+	byShard := map[*stream.Shard][]*Subscription{}
 	for _, sub := range s.openSubscriptions.snapshot() {
 		if sub.PrefersLocalReplica() && sub.Shard().IsMirror() {
-			byMirror[sub.Shard()] = append(byMirror[sub.Shard()], sub)
+			byShard[sub.Shard()] = append(byShard[sub.Shard()], sub)
 		}
 	}
-	for _, subs := range byMirror {
+	for _, subs := range byShard {
 		if s.Draining() || !s.isLocallyReadable(ctx, subs[0].origin) {
 			continue
 		}

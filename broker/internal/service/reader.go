@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// MaxReaderWait limits a long poll of a Reader. It is below the time after which an unused mirror stops.
+// MaxReaderWait limits a long poll of a Reader. It is below the time after which an unused fed shard stops.
 const MaxReaderWait = 10 * time.Second
 
 // ReaderBytes is the memory that an open Reader reserves.
@@ -18,7 +18,7 @@ const ReaderBytes = subscriptionBytes
 // Reader is access to one shard for a protocol whose clients poll. It counts as one of its tenant's subscriptions, but
 // has no position, so lag limits do not apply to it.
 type Reader struct {
-	// Zone is the client's zone. If it is this broker's, Shard prefers the local replica to a mirror.
+	// Zone is the client's zone. If it is this broker's, Shard prefers the local replica to a fed shard.
 	Zone string
 
 	src   Source
@@ -60,9 +60,9 @@ func (r *Reader) Close() {
 	r.src.opened.conn.svc.Memory.Release(memory.Subscriptions, subscriptionBytes)
 }
 
-// Shard checks the authorization again and returns the shard, or its mirror if another broker leads it. Call it for each
-// poll, which also keeps a mirror updated. A follower counts as mirrored, because it can lag too.
-func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mirrored bool, err error) {
+// Shard checks the authorization again and returns the shard, or its fed shard if another broker leads it. Call it for each
+// poll, which also keeps a fed shard updated. mayLag is true for a fed shard and for a follower.
+func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mayLag bool, err error) {
 	conn := r.src.opened.conn
 	if conn.svc.Draining() {
 		return nil, false, DrainingError()
@@ -93,11 +93,11 @@ func (r *Reader) Shard(ctx context.Context) (shard *stream.Shard, mirrored bool,
 	}
 	r.at = at
 	conn.notePoll(st.Name, r.index, "", MaxReaderWait)
-	p, mirrored := at.Place.(stream.Preparer)
-	if mirrored {
+	p, mayLag := at.Place.(stream.Preparer)
+	if mayLag {
 		_, err = p.Prepare(ctx, wire.Start{Kind: wire.StartLatest})
 	}
-	return at.Shard, mirrored, err
+	return at.Shard, mayLag, err
 }
 
 // CheckFields returns an error if the records read from the last result of Shard may lack nulls or producer times. It also

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// followerRetryDelay is how long a Reader uses a mirror after the local replica has failed it.
+// followerRetryDelay is how long a Reader uses a fed shard after the local replica has failed it.
 const followerRetryDelay = 10 * time.Second
 
 // After an admission that took slowAdmission, a connection attempts no other for admissionPause.
@@ -60,7 +60,7 @@ func (r *Reader) OnFollower() bool { return r.period != nil && !r.period.Ended()
 // Following returns the period of the last result of Shard, or nil if that is not a follower.
 func (r *Reader) Following() *stream.Following { return r.period }
 
-// AvoidFollower makes the next polls use a mirror if a follower served the last one. Call it after a failed read, because
+// AvoidFollower makes the next polls use a fed shard if a follower served the last one. Call it after a failed read, because
 // the leader may send the client back.
 func (r *Reader) AvoidFollower() {
 	if r.period != nil {

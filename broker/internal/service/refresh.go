@@ -11,22 +11,22 @@ import (
 )
 
 const (
-	// refreshWait limits the wait for a database if its mirror can serve the request.
+	// refreshWait limits the wait for a database if its fed shard can serve the request.
 	refreshWait = time.Second
 	// refreshRetryInterval is the pause after a failed read of a database.
 	refreshRetryInterval = 250 * time.Millisecond
 )
 
-// refreshEnd tries to update the mirror of a database. Without notifications, the mirror lags by up to a poll interval.
+// refreshEnd tries to update the fed shard of a database. Without notifications, the fed shard lags by up to a poll interval.
 func refreshEnd(ctx context.Context, shard *stream.Shard) {
 	if source := shard.Polled(); source != nil {
 		ctx, cancel := context.WithTimeout(ctx, refreshWait)
 		defer cancel()
-		_ = source.Refresh(ctx) // the mirror stays readable during an outage
+		_ = source.Refresh(ctx) // the fed shard stays readable during an outage
 	}
 }
 
-// refreshForRead updates the mirror of a database before a read beyond its mark. The update must succeed if the mirror
+// refreshForRead updates the fed shard of a database before a read beyond its mark. The update must succeed if the fed shard
 // has no record for the read, because an empty page reports the end of the shard.
 func (s *Service) refreshForRead(ctx context.Context, shard *stream.Shard, m *wire.StreamRead) error {
 	source := shard.Polled()

@@ -123,18 +123,18 @@ type Subscription struct {
 	OutOfZone bool
 
 	origin    *origin     // nil unless PrefersLocalReplica
-	returning atomic.Bool // whether the subscription was stopped in order to leave its mirror
+	returning atomic.Bool // whether the subscription was stopped in order to leave its fed shard
 	egress    *egress.Conn
 	position  int // 1 + the index in Service.checked, or 0; guarded by its mutex
 }
 
 // Subscribe is like Register, for clients that cannot be redirected. It first checks that the token and the permission
-// are still valid, and uses a mirror if another broker leads the shard.
+// are still valid, and uses a fed shard if another broker leads the shard.
 func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) (*Subscription, error) {
 	return src.SubscribeEvents(index, stream.SubscribeOptions{Start: from, Shape: shape}, false)
 }
 
-// SubscribeEvents is like Subscribe. With mayFollow it prefers a readable local follower to a mirror, and the caller must
+// SubscribeEvents is like Subscribe. With mayFollow it prefers a readable local follower to a fed shard, and the caller must
 // subscribe again after an end for which MustContinue is true. o.Seals requires a writer that is an egress.Gate.
 func (src *Source) SubscribeEvents(index uint32, o stream.SubscribeOptions, mayFollow bool) (*Subscription, error) {
 	o.Offsets, o.Lagged = true, true
@@ -180,7 +180,7 @@ func (src *Source) subscribe(index uint32, o stream.SubscribeOptions, w *Watch, 
 	return sub, err
 }
 
-// Register subscribes to a local shard or mirror that Conn.Resolve found for the source's stream. It overwrites o.Conn,
+// Register subscribes to a local shard or fed shard that Conn.Resolve found for the source's stream. It overwrites o.Conn,
 // o.Principal and an o.ID of 0. w is nil unless the request was a cache watch. The error may be a *stream.Error, a
 // *stream.CursorError or stream.ErrNotLeader.
 func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (*Subscription, error) {
@@ -244,7 +244,7 @@ func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscri
 	return sub, nil
 }
 
-// prepareStart resolves the start position of a shard whose records are stored remotely, as for a relay or a mirror.
+// prepareStart resolves the start position of a shard whose records are stored remotely, as for a relay or a fed shard.
 func (c *Conn) prepareStart(place stream.Place, o *stream.SubscribeOptions) error {
 	p, ok := place.(stream.Preparer)
 	if !ok {

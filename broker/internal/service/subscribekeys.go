@@ -36,7 +36,7 @@ func checkSelection(target *wire.Target, keys wire.KeyFilter, last uint64) *stre
 	return nil
 }
 
-// subscribeAt subscribes to a local shard or mirror, after it has resolved a start position that the shard cannot.
+// subscribeAt subscribes to a local shard or fed shard, after it has resolved a start position that the shard cannot.
 func (c *Conn) subscribeAt(at *Location, o stream.SubscribeOptions) (*stream.Subscription, error) {
 	if !o.Keys.IsZero() && (!o.Offsets || !o.Lagged) {
 		return nil, KeyFilterError(errors.New("a key filter requires a client that supports event offsets and subscription_lagged"))
@@ -65,12 +65,12 @@ func (c *Conn) subscribeAtLast(at *Location, o stream.SubscribeOptions, n int) (
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.svc.PrepareWait)
 	defer cancel()
-	if !poll(ctx, func() bool { return at.Shard.Mark() >= latest.Live }) { // a mirror may still be receiving records
+	if !poll(ctx, func() bool { return at.Shard.Mark() >= latest.Live }) { // a fed shard may still be receiving records
 		return nil, notServedError(&stream.Elsewhere{})
 	}
 	mark := at.Shard.Mark()
 	if _, ok := at.Place.(stream.MatchingPreparer); ok && !o.Keys.IsZero() { // only the source has a key index
-		// A mirror that ends below a sealed tail may lack records that precede the key's records in other shards.
+		// A fed shard that ends below a sealed tail may lack records that precede the key's records in other shards.
 		if offset, ok := at.Shard.OffsetOfLastInRing(ctx, o.Keys, n, mark); ok && mark >= o.SealedTail {
 			return c.subscribeAtFound(at, o, offset, mark)
 		}

@@ -11,10 +11,10 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// busyMirror is a mirror whose source commits three records whenever it is asked to prepare a subscription.
-type busyMirror struct{ *stream.Shard }
+// busyFedShard is a fed shard whose source commits three records whenever it is asked to prepare a subscription.
+type busyFedShard struct{ *stream.Shard }
 
-func (m busyMirror) Prepare(_ context.Context, start wire.Start) (stream.Prepared, error) {
+func (m busyFedShard) Prepare(_ context.Context, start wire.Start) (stream.Prepared, error) {
 	done := make(chan error, 1)
 	m.Publish(&stream.Publish{Records: wire.RecordsOf(make([][]byte, 3)...), Done: func(r stream.Result) { done <- r.Err }})
 	err := <-done
@@ -27,7 +27,7 @@ func TestLastRecordsEndAtTheLiveOffsetWhileTheShardGrows(t *testing.T) {
 	testkit.Must(t, err)
 	at, err := s.conn.Resolve(st, 0, nil)
 	testkit.Must(t, err)
-	at.Place = busyMirror{at.Shard}
+	at.Place = busyFedShard{at.Shard}
 
 	sub, err := s.conn.subscribeAt(&at, stream.SubscribeOptions{Start: wire.StartAtLast(2)})
 	testkit.Must(t, err)
@@ -37,27 +37,27 @@ func TestLastRecordsEndAtTheLiveOffsetWhileTheShardGrows(t *testing.T) {
 	}
 }
 
-// laggingMirror is an empty mirror whose source has five matching records.
-type laggingMirror struct{ *stream.Shard }
+// laggingFedShard is an empty fed shard whose source has five matching records.
+type laggingFedShard struct{ *stream.Shard }
 
-func (laggingMirror) Prepare(context.Context, wire.Start) (stream.Prepared, error) {
+func (laggingFedShard) Prepare(context.Context, wire.Start) (stream.Prepared, error) {
 	return stream.Prepared{}, nil
 }
 
-func (laggingMirror) PrepareMatching(_ context.Context, start wire.Start, _ wire.KeyFilter) (stream.Prepared, error) {
+func (laggingFedShard) PrepareMatching(_ context.Context, start wire.Start, _ wire.KeyFilter) (stream.Prepared, error) {
 	if start.Last() == 0 {
 		return stream.Prepared{Offset: start.Offset}, nil
 	}
 	return stream.Prepared{Offset: 5 - start.Last(), Live: 5}, nil
 }
 
-func TestMirrorBelowASealedTailAsksItsSourceForTheLastRecords(t *testing.T) {
+func TestFedShardBelowASealedTailAsksItsSourceForTheLastRecords(t *testing.T) {
 	s, src := newSource(t, false, auth.NewPrincipal("u", "t", peerPermissions))
 	st, err := src.Stream()
 	testkit.Must(t, err)
 	at, err := s.conn.Resolve(st, 0, nil)
 	testkit.Must(t, err)
-	at.Place = laggingMirror{at.Shard}
+	at.Place = laggingFedShard{at.Shard}
 
 	for tail, want := range map[uint64][2]uint64{0: {0, 0}, 5: {3, 5}} {
 		o := stream.SubscribeOptions{Start: wire.StartAtLast(2), Keys: client.Keys("k"), Offsets: true, Lagged: true, SealedTail: tail}

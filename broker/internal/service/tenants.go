@@ -20,7 +20,7 @@ const (
 	maxIdleTenants = 1024
 )
 
-// TenantLimit limits one tenant's use of this broker. It mirrors server.TenantLimit, which documents the fields.
+// TenantLimit limits one tenant's use of this broker. It matches server.TenantLimit, which documents the fields.
 type TenantLimit struct {
 	Connections, Subscriptions               int
 	PublishBytesPerSecond, PublishBurstBytes int64

@@ -94,7 +94,7 @@ func TestProduceWaitsForTheOutcomeUpToItsTimeout(t *testing.T) {
 				result := c.receiveProduced()
 				wantCode(t, result.ErrorCode, nil)
 				f.AwaitInSync()
-				// A mirror of the shard may still be waiting to resubscribe after the outage.
+				// A fed shard may still be waiting to resubscribe after the outage.
 				poll := fetchRequest("orders", result.BaseOffset, 10*time.Second)
 				fetched := call[*kmsg.FetchResponse](f.login(site, f.Token), poll).Topics[0].Partitions[0]
 				wantCode(t, fetched.ErrorCode, nil)

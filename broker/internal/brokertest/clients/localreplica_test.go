@@ -198,7 +198,7 @@ func TestProxiedSubscribersReturnToTheLocalReplica(t *testing.T) {
 				c.open()
 				c.wantProxied(0)
 				c.block()
-				c.open() // these subscribers begin on the mirror
+				c.open() // these subscribers begin on the fed shard
 				c.round()
 				c.wantProxied(len(c.readers))
 				_, err := c.z.Broker().Admin().UpdateStream(brokertest.Bounded(t), brokertest.Named("s"), admin.StreamChange{Queue: &admin.Queue{OnFull: "CatchUp"}})

@@ -53,8 +53,8 @@ func (c *hiddenCluster) create(name, durability string, shards uint32) {
 	testkit.Must(c.t, err)
 }
 
-// createMirrored creates the Quorum stream s with the Block policy, so that followers serve it from a mirror.
-func (c *hiddenCluster) createMirrored(shards uint32) {
+// createProxied creates the Quorum stream s with the Block policy, so that followers serve it from a fed shard.
+func (c *hiddenCluster) createProxied(shards uint32) {
 	c.t.Helper()
 	brokertest.CreateStream(c.t, c.a, admin.StreamSpec{Name: brokertest.Named("s"), Durability: "Quorum", Shards: shards, Queue: admin.Queue{OnFull: "Block"}})
 }
@@ -120,7 +120,7 @@ func TestOneAddressAcrossLeaderChanges(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t)
 		const shardCount, clientCount = 4, 3
-		c.createMirrored(shardCount)
+		c.createProxied(shardCount)
 		c.lead(c.z)
 		var subs []*client.Subscription
 		for range clientCount {
@@ -169,7 +169,7 @@ func TestOneAddressServesAllPublishers(t *testing.T) {
 		c := newHiddenCluster(t)
 		through := c.client()
 		for _, durability := range []string{"Quorum", "Durable", "Memory"} {
-			// Reusing the name checks that mirrors do not outlive their stream.
+			// Reusing the name checks that fed shards do not outlive their stream.
 			c.create("s", durability, 3)
 			shards := c.shards(through, "s")
 			subs := []*client.Subscription{c.subscribe(through, "s", 0), c.subscribe(through, "s", 1), c.subscribe(through, "s", 2)}

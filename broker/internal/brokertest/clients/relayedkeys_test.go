@@ -121,7 +121,7 @@ func TestKeyHistoryOverHTTPAtAFollowerTransfersOnlyMatches(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newHiddenCluster(t, brokertest.WithHTTP)
-		c.createMirrored(1)
+		c.createProxied(1)
 		c.lead(c.z)
 		publishSparseKey(t, c.client(), "first", "second", "third", "fourth", "fifth")
 		page := func(query string) string {
@@ -133,7 +133,7 @@ func TestKeyHistoryOverHTTPAtAFollowerTransfersOnlyMatches(t *testing.T) {
 			}
 			return string(body)
 		}
-		page("last=1") // fills the mirror's ring
+		page("last=1") // fills the fed shard's ring
 		before, start := brokertest.Metric(t, c.z, "felix_egress_records_total"), time.Now()
 		for query, want := range map[string]int{"key=ann&last=4": 4, "key=ann&last=20": 5, "key=ann&from=1": 4, "key=absent&last=1": 0, "key=absent": 0} {
 			if body := page(query); strings.Count(body, `"offset"`) != want {
@@ -176,7 +176,7 @@ func TestRelayFindsRecentMatchesWithoutUpstream(t *testing.T) {
 	})
 }
 
-func TestSlowSearchThroughAMirrorIsNotRetryable(t *testing.T) {
+func TestSlowSearchThroughAFedShardIsNotRetryable(t *testing.T) {
 	testkit.Long(t)
 	smallRing := func(cfg *broker.Config) { cfg.Streams.TailBytes = 1 << 20 }
 	for name, start := range map[string]func(*testing.T) (*httpSite, *client.Client){
@@ -190,7 +190,7 @@ func TestSlowSearchThroughAMirrorIsNotRetryable(t *testing.T) {
 		},
 		"proxy": func(t *testing.T) (*httpSite, *client.Client) {
 			c := newHiddenCluster(t, brokertest.WithHTTP, smallRing)
-			c.createMirrored(1)
+			c.createProxied(1)
 			c.lead(c.z)
 			return &httpSite{t, c.Cluster, c.z, c.a}, c.client()
 		},

@@ -62,7 +62,7 @@ func (a Streams) EndSubscription(_ context.Context, id uint64) error {
 	return noSubscriptionError(id)
 }
 
-// subscribableShards returns a stream's local shards and the mirrors of its proxied shards.
+// subscribableShards returns a stream's local shards and the proxy's fed shards.
 func subscribableShards(v *registry.Stream, proxy *relay.Relay) (shards []*stream.Shard) {
 	for _, k := range v.LocalShards() {
 		shards = append(shards, k.Shard)

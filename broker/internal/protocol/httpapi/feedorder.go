@@ -58,7 +58,7 @@ func (f *follower) orderStored(st *stream.Stream, l shardplan.Layout, subs []*su
 			return nil
 		}
 	}
-	// After a merge, even an empty one, the response can leave its mirrors for local followers.
+	// After a merge, even an empty one, the response can leave its fed shards for local followers.
 	if slices.ContainsFunc(subs, (*subscription).hasBacklog) || slices.Max(awaited) > 0 || f.svc.Cluster && f.readsPages.Load() {
 		f.merge = &storedMerge{l.NewMerge(l.Shards), filtered || inMemory, awaited}
 	}

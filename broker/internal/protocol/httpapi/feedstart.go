@@ -188,7 +188,7 @@ func (f *follower) findLast(plan *shardplan.Reader, shard, n uint32) (matches []
 	sub.Cancel()
 	l := plan.Layout()
 	if last := len(l.History) - 1; !l.Routed && last >= 0 && l.History[last].Sealed && sub.LagsBehind(l.History[last].Tail(shard)) {
-		return nil, 0, errOutdatedLayout // the mirror's end is not the shard's
+		return nil, 0, errOutdatedLayout // the fed shard ends before its source
 	}
 	end = sub.LiveOffset()
 	for next := sub.StartOffset(); next < end && len(matches) < int(n); {

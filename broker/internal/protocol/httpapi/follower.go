@@ -41,7 +41,7 @@ type follower struct {
 	recreated   bool                // whether the requested position is in an earlier stream with the same name
 	restored    bool                // whether the stream was restored from a backup
 	holdsLog    bool                // whether this broker's log is the only one, so that no event id can be ahead of it
-	readsPages  atomic.Bool         // whether page reads depend on the subscriptions' offsets, so that both must use a mirror
+	readsPages  atomic.Bool         // whether page reads depend on the subscriptions' offsets, so that both must use a fed shard
 	plan        *feedPlan           // nil if the response reads one shard or a cache
 	postponed   []shardplan.Opening // the shards that were unavailable when the response began
 	merge       *storedMerge        // replaces turns if the layout needs ranks

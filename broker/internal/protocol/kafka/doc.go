@@ -5,7 +5,7 @@
 //
 //   - ApiVersions lists exactly the requests in the apis table. Any other request closes the connection, as in Kafka.
 //   - Responses are sent in request order.
-//   - Every broker serves every partition. It forwards produced batches and fetches from a mirror if necessary.
+//   - Every broker serves every partition. It forwards produced batches and fetches from a fed shard if necessary.
 //   - A record batch is validated completely before any of its records is published.
 //
 // # Concurrency

@@ -146,7 +146,7 @@ func (f *fetch) open(ctx context.Context) {
 			}
 			rs.endTurn()
 			f.first, f.count = f.first+f.count, 0
-			if time.Since(f.began) < service.MaxReaderWait { // on a mirror, opening each partition takes a round trip
+			if time.Since(f.began) < service.MaxReaderWait { // on a fed shard, opening each partition takes a round trip
 				locating = f.c.locating.get(f.c.ctx, locateTimeout)
 			}
 			r, err = f.c.openPartition(locating, p.topic, p.index, int64(p.next), f.zone())
@@ -271,7 +271,7 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 			if b.vectored() {
 				f.vectoredBytes += size
 			}
-			if r.mirrored && !r.OnFollower() {
+			if r.mayLag && !r.OnFollower() {
 				r.detour.bytes += int64(size)
 			}
 			if p.full = b.next < whole.next; p.full {

@@ -84,7 +84,7 @@ func (v *clusterView) fallback(leader string, asFollower bool) int32 {
 
 // preferFollower reports whether the leader sends the consumer to a replica in its rack instead of returning records.
 func (f *fetch) preferFollower(p *fetchedPartition) bool {
-	if p.reader.mirrored || p.selected {
+	if p.reader.mayLag || p.selected {
 		return false
 	}
 	p.selected = true

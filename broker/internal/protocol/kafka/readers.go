@@ -36,7 +36,7 @@ type topicPartition struct {
 // partitionReader is what a connection retains of a partition between fetches.
 type partitionReader struct {
 	*service.Reader
-	mirrorPosition
+	fedPosition
 
 	name      stream.Name
 	lastFetch int // value of partitionReaders.fetches at the last use
@@ -44,7 +44,7 @@ type partitionReader struct {
 
 	shard      *stream.Shard
 	key        shardKey
-	mirrored   bool
+	mayLag     bool
 	rulesFetch int // value of lastFetch when key.appendTime was set
 
 	// The reader watches its shard between fetches too, because each Watch and Unwatch copies the shard's list of watchers.
@@ -71,8 +71,8 @@ func (r *partitionReader) setShard(shard *stream.Shard) {
 // partitionReaders are the partitions that a connection has fetched recently.
 type partitionReaders struct {
 	open    map[topicPartition]*partitionReader
-	parked  map[topicPartition]mirrorPosition // nil unless partitions take turns
-	limited bool                              // whether the partitions of the last fetch had to take turns
+	parked  map[topicPartition]fedPosition // nil unless partitions take turns
+	limited bool                           // whether the partitions of the last fetch had to take turns
 	fetches int
 	sweptAt time.Time
 }
@@ -133,7 +133,7 @@ func (c *conn) reader(name stream.Name, partition int32) (*partitionReader, erro
 		if e != nil {
 			return nil, e
 		}
-		if r = (&partitionReader{Reader: opened, mirrorPosition: rs.parked[key], name: name}); rs.open == nil {
+		if r = (&partitionReader{Reader: opened, fedPosition: rs.parked[key], name: name}); rs.open == nil {
 			rs.open = make(map[topicPartition]*partitionReader)
 		}
 		rs.open[key] = r
@@ -145,7 +145,7 @@ func (c *conn) reader(name stream.Name, partition int32) (*partitionReader, erro
 
 var errOutOfRange = errorf(kerr.OffsetOutOfRange, "the offset is outside the log")
 
-// openPartition returns the reader for a fetch from offset. A mirror may lag and does not learn of deleted records, so
+// openPartition returns the reader for a fetch from offset. A fed shard may lag and does not learn of deleted records, so
 // the leader checks each offset that does not continue the previous fetch.
 func (c *conn) openPartition(ctx context.Context, topic string, partition int32, offset int64, zone string) (*partitionReader, error) {
 	name, err := c.streamName(topic)
@@ -163,7 +163,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 		return nil, err
 	}
 	r.Zone = zone
-	shard, mirrored, err := r.Shard(ctx)
+	shard, mayLag, err := r.Shard(ctx)
 	if err != nil {
 		if r.shard == nil && service.AsError(err).Code == wire.CodeNotFound { // unknown names must not use up the limits
 			delete(c.readers.open, topicPartition{topic, partition})
@@ -176,7 +176,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 	}
 	from := uint64(offset)
 	var leader stream.Bounds
-	if mirrored && (shard != r.mirror.Value() || from != r.next) {
+	if mayLag && (shard != r.fed.Value() || from != r.next) {
 		var readable bool
 		if leader, readable, err = c.session.CheckLeaderOffset(ctx, name, uint32(partition), from); err != nil {
 			return nil, err
@@ -185,7 +185,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 			return nil, errOutOfRange
 		}
 		r.next = from
-	} else if mirrored {
+	} else if mayLag {
 		leader = r.leader
 	}
 	if shard != r.shard {
@@ -193,11 +193,11 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 			c.brokers() // learns the addresses that handBack needs once this broker is isolated
 		}
 	}
-	r.mirrored, r.mirror, r.leader = mirrored, r.key.shard, leader
+	r.mayLag, r.fed, r.leader = mayLag, r.key.shard, leader
 	return r, nil
 }
 
-// bounds returns the bounds to report for a fetch from offset. Mark is the local one, so End can exceed it on a mirror.
+// bounds returns the bounds to report for a fetch from offset. Mark is the local one, so End can exceed it on a fed shard.
 func (r *partitionReader) bounds(ctx context.Context, offset uint64) (stream.Bounds, error) {
 	if !r.OnFollower() && !r.shard.Leads() {
 		return stream.Bounds{}, errorf(kerr.NotLeaderForPartition, "the shard's leader has changed")
@@ -206,7 +206,7 @@ func (r *partitionReader) bounds(ctx context.Context, offset uint64) (stream.Bou
 	if err != nil {
 		return b, err
 	}
-	if offset < b.Oldest || !r.mirrored && (offset > b.Mark || r.shard.InGap(offset)) {
+	if offset < b.Oldest || !r.mayLag && (offset > b.Mark || r.shard.InGap(offset)) {
 		return b, errOutOfRange
 	}
 	b.Oldest, b.End = max(b.Oldest, r.leader.Oldest), max(b.End, r.leader.End)
@@ -249,7 +249,7 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 			o.End, o.MaxRecords = b.End, 1
 			records, _, err = r.shard.Read(ctx, o)
 		}
-		if e, ok := errors.AsType[*stream.CursorError](err); ok && r.mirrored && e.Reason == stream.InFuture {
+		if e, ok := errors.AsType[*stream.CursorError](err); ok && r.mayLag && e.Reason == stream.InFuture {
 			return nil, nil
 		}
 		return c.countEncoded(encodeBatches(key, offset, records, o.Batches.Starts)), err

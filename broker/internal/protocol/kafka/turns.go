@@ -9,23 +9,23 @@ import (
 // maxParked limits a connection's parked positions to about 2 MiB.
 const maxParked = 16384
 
-// mirrorPosition is the state of a read from a mirror. next continues a read whose start the leader confirmed, and leader
+// fedPosition is the state of a read from a fed shard. next continues a read whose start the leader confirmed, and leader
 // has the bounds that it reported.
-type mirrorPosition struct {
-	mirror weak.Pointer[stream.Shard]
+type fedPosition struct {
+	fed    weak.Pointer[stream.Shard]
 	next   uint64
 	leader stream.Bounds
 	detour detour
 }
 
-// endTurn closes all readers. It parks their positions on mirrors, so that the next turn need not ask the leaders again.
+// endTurn closes all readers. It parks their positions on fed shards, so that the next turn need not ask the leaders again.
 func (rs *partitionReaders) endTurn() {
 	if rs.parked == nil {
-		rs.parked = make(map[topicPartition]mirrorPosition)
+		rs.parked = make(map[topicPartition]fedPosition)
 	}
 	for key, r := range rs.open {
-		if r.mirrored && len(rs.parked) < maxParked {
-			rs.parked[key] = r.mirrorPosition
+		if r.mayLag && len(rs.parked) < maxParked {
+			rs.parked[key] = r.fedPosition
 		}
 	}
 	rs.closeAll()

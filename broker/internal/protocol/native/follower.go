@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// proxiedStream is the event stream of a subscriber that moves between the local replica and a mirror. Such a client may be
+// proxiedStream is the event stream of a subscriber that moves between the local replica and a fed shard. Such a client may be
 // unable to resume, so the stream stays open when the broker replaces the subscription.
 type proxiedStream struct {
 	*eventStream

@@ -89,11 +89,11 @@ func (s *snapshot) has(l shardplan.Layout) bool {
 }
 
 func newSnapshot(s *relay.Stream, l shardplan.Layout) *snapshot {
-	mirrors, handles := s.Mirrors()[:l.Shards], s.Places()
+	shards, handles := s.Mirrors()[:l.Shards], s.Places()
 	out := &snapshot{source: s}
-	out.entry.Spec = catalog.StreamSpec{Name: catalog.Name(s.Name), Shards: uint32(len(mirrors)), Durability: catalog.Memory, Routing: s.Routing}
+	out.entry.Spec = catalog.StreamSpec{Name: catalog.Name(s.Name), Shards: uint32(len(shards)), Durability: catalog.Memory, Routing: s.Routing}
 	out.entry.ShardHistory, out.entry.Epochs = l.History, epochsOf(l)
-	for i, m := range mirrors {
+	for i, m := range shards {
 		shard := &backend.Shard{Shard: m, Skipped: func() uint64 { return s.Hidden(i) }}
 		out.shards = append(out.shards, backend.Status{Shard: shard, Handle: handles[i], Route: route.State{Local: m}})
 	}

@@ -9,7 +9,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Mirrored configures a mirror: a shard whose records are stored, and given offsets, by a database or another broker.
+// Mirrored configures a fed shard, whose records are stored, and given offsets, by a database or another broker.
+// The exported names with "Mirror" all refer to fed shards, and not to the mirrors that maintain standbys.
 type Mirrored struct {
 	// Proposer forwards publishes to the source.
 	Proposer Proposer
@@ -18,7 +19,7 @@ type Mirrored struct {
 	// Next is the source's current committed mark.
 	Next uint64
 	// Paced means that the caller of Feed enforces the Block policy by calling AwaitRoom. Backpressure then reaches
-	// publishers through the source, so the mirror forwards their publishes without waiting for subscribers.
+	// publishers through the source, so the fed shard forwards their publishes without waiting for subscribers.
 	Paced bool
 }
 
@@ -34,21 +35,21 @@ type History interface {
 // Sparse is a History whose last offsets may have no records.
 type Sparse interface {
 	History
-	// RecordsEnd returns the offset after the newest record. It must reflect every record that was fed to the mirror.
+	// RecordsEnd returns the offset after the newest record. It must reflect every record that was passed to Feed.
 	RecordsEnd() uint64
 }
 
-// Polled is a History whose source accepts writes that the mirror discovers only later.
+// Polled is a History whose source accepts writes that the fed shard discovers only later.
 type Polled interface {
 	History
-	// Refresh waits until the mirror has the records that the source committed before the call. It returns a
+	// Refresh waits until the fed shard has the records that the source committed before the call. It returns a
 	// retryable error if one read of the source fails.
 	Refresh(ctx context.Context) error
 }
 
 // Polled returns the shard's history if it is Polled, and otherwise nil.
 func (s *Shard) Polled() Polled {
-	if m, ok := s.store.(*mirrorShard); ok {
+	if m, ok := s.store.(*fedShard); ok {
 		if p, ok := m.source.(Polled); ok {
 			return p
 		}
@@ -83,34 +84,34 @@ func (s *Shard) Holds(offset uint64) bool {
 	return ok && offset >= s.expiredBefore.Load()
 }
 
-// ErrFedAlready is returned by Feed and Jump for an offset below the mirror's committed mark.
+// ErrFedAlready is returned by Feed and Jump for an offset below the fed shard's committed mark.
 var ErrFedAlready = errors.New("stream: a mirror received duplicate records")
 
-var errNotMirror = errors.New("stream: the shard is not a mirror")
+var errNotFed = errors.New("stream: the shard is not a mirror")
 
-// mirrorShard caches the newest records of a shard that is stored in a database or on another broker.
-type mirrorShard struct {
+// fedShard caches the newest records of a shard that is stored in a database or on another broker.
+type fedShard struct {
 	externalWriter
 	source History
 }
 
-func (m *mirrorShard) history() (History, bool) { return m.source, true }
-func (m *mirrorShard) isRemote() bool           { return true }
-func (m *mirrorShard) logStats() seglog.Stats   { return seglog.Stats{} }
-func (m *mirrorShard) overflowing() bool        { return false }
+func (m *fedShard) history() (History, bool) { return m.source, true }
+func (m *fedShard) isRemote() bool           { return true }
+func (m *fedShard) logStats() seglog.Stats   { return seglog.Stats{} }
+func (m *fedShard) overflowing() bool        { return false }
 
-func (m *mirrorShard) confirmLeader(ctx context.Context) error {
+func (m *fedShard) confirmLeader(ctx context.Context) error {
 	if c, ok := m.proposer.(LeaderConfirmer); ok {
 		return c.ConfirmLeader(ctx)
 	}
 	return notDurableError()
 }
 
-func (m *mirrorShard) oldest() uint64 {
+func (m *fedShard) oldest() uint64 {
 	return max(m.firstReadable.Load(), m.source.Oldest(), m.shard.trimmedBefore())
 }
 
-// OpenMirror opens a shard whose records arrive through Feed. It accepts subscriptions immediately, and reads offsets
+// OpenMirror opens a fed shard, whose records arrive through Feed. It accepts subscriptions immediately, and reads offsets
 // below m.Next from the history.
 func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	if m.Proposer == nil || m.History == nil {
@@ -122,7 +123,7 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	cfg.setDefaults()
 	cfg.First = min(m.History.Oldest(), m.Next)
 	s := newShard(cfg)
-	w := &mirrorShard{source: m.History}
+	w := &fedShard{source: m.History}
 	w.shard, w.proposer, w.sourceAppliesBackpressure, w.next, s.writer, s.store = s, m.Proposer, m.Paced, m.Next, w, w
 	w.firstReadable.Store(cfg.First)
 	s.mark.Store(m.Next)
@@ -138,9 +139,9 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 // is the append time in Unix microseconds. Offsets between the committed mark and base are treated as skipped, so the
 // caller must call Jump first if they contain deliverable records. Calls must not overlap.
 func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
-	m, ok := s.store.(*mirrorShard)
+	m, ok := s.store.(*fedShard)
 	if !ok {
-		return errNotMirror
+		return errNotFed
 	}
 	if base < m.next {
 		return fmt.Errorf("%w: %s shard %d expects offset %d, got %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, m.next, base)
@@ -163,12 +164,12 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	return nil
 }
 
-// Jump advances the committed mark to next, for example after the mirror lost its connection. Subscribers read the
+// Jump advances the committed mark to next, for example after the fed shard lost its connection. Subscribers read the
 // records in between from the history. Only the goroutine that calls Feed may call it.
 func (s *Shard) Jump(next uint64) error {
-	m, ok := s.store.(*mirrorShard)
+	m, ok := s.store.(*fedShard)
 	if !ok {
-		return errNotMirror
+		return errNotFed
 	}
 	if next < m.next {
 		return fmt.Errorf("%w: %s shard %d is at offset %d and cannot rewind to %d", ErrFedAlready, s.cfg.Name, s.cfg.Shard, m.next, next)
@@ -189,7 +190,7 @@ func (s *Shard) Jump(next uint64) error {
 // RingBytes returns the memory used by the tail ring and by the cached encodings of its batches (see Shape).
 func (s *Shard) RingBytes() int64 { return s.tail.bytes() + s.shapes.bytes.Load() }
 
-// TrimRing shrinks a mirror's ring once, to about limit bytes. Evicted records remain readable from the History.
+// TrimRing shrinks a fed shard's ring once, to about limit bytes. Evicted records remain readable from the History.
 func (s *Shard) TrimRing(limit int64) {
 	if s.RingBytes() > limit && s.shapes.bytes.Load() > limit/shapeCacheDivisor {
 		s.shapes.clear()

@@ -35,7 +35,7 @@ func (r *Relay) Mirror(ctx context.Context, source *stream.Stream, index uint32)
 	return nil, stale
 }
 
-// Mirrors returns the mirrors of a stream's shards in order, or nil if the stream is not open.
+// Mirrors returns a stream's fed shards in order, or nil if the stream is not open.
 func (r *Relay) Mirrors(name stream.Name) []*stream.Shard {
 	if s := r.findOpen(name); s != nil {
 		return s.Mirrors()

@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// openMirror opens a mirror of a log that the test fills.
-func openMirror(t *testing.T, cfg Config, l *fakeLog, p Proposer) *Shard {
+// openFedShard opens a fed shard of a log that the test fills.
+func openFedShard(t *testing.T, cfg Config, l *fakeLog, p Proposer) *Shard {
 	t.Helper()
 	cfg.Name = Name{"t1", "default", "s"}
 	if p == nil {
@@ -28,7 +28,7 @@ func openMirror(t *testing.T, cfg Config, l *fakeLog, p Proposer) *Shard {
 	return s
 }
 
-// writeSource appends records to a mirror's source, optionally after a control record, and returns the arguments for
+// writeSource appends records to a fed shard's source, optionally after a control record, and returns the arguments for
 // Feed.
 func writeSource(t *testing.T, l *fakeLog, hidden bool, payloads ...string) (base uint64, fed []wire.Records) {
 	t.Helper()
@@ -41,8 +41,8 @@ func writeSource(t *testing.T, l *fakeLog, hidden bool, payloads ...string) (bas
 	return l.Next() - uint64(len(payloads)), []wire.Records{records(payloads...)}
 }
 
-// A subscriber receives every record once and in order from any start, while the mirror is fed, jumps and evicts.
-func TestMirrorLosesAndRepeatsNothing(t *testing.T) {
+// A subscriber receives every record once and in order from any start, while the shard is fed, jumps and evicts.
+func TestFedShardLosesAndRepeatsNothing(t *testing.T) {
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	for range 20 {
@@ -63,7 +63,7 @@ func TestMirrorLosesAndRepeatsNothing(t *testing.T) {
 			add(1 + rng.IntN(4))
 		}
 		first := log.Oldest()
-		s := openMirror(t, Config{TailBytes: 1 + int64(rng.IntN(40<<10))}, log, nil)
+		s := openFedShard(t, Config{TailBytes: 1 + int64(rng.IntN(40<<10))}, log, nil)
 		sub, err := s.Subscribe(SubscribeOptions{ID: 1, Start: wire.Start{Kind: wire.StartEarliest}, Offsets: true, Skips: true})
 		if err != nil {
 			t.Fatal(err)
@@ -78,7 +78,7 @@ func TestMirrorLosesAndRepeatsNothing(t *testing.T) {
 		}
 		for range 60 {
 			base, fed := add(1 + rng.IntN(6))
-			if rng.IntN(5) == 0 { // the mirror was disconnected and missed records
+			if rng.IntN(5) == 0 { // the fed shard was disconnected and missed records
 				err = s.Jump(log.Next())
 			} else {
 				err = s.Feed(base, 1, fed)
@@ -107,9 +107,9 @@ func TestMirrorLosesAndRepeatsNothing(t *testing.T) {
 }
 
 // Records that were fed are served from the ring without a history read.
-func TestMirrorServesLiveReadersFromItsRing(t *testing.T) {
+func TestFedShardServesLiveReadersFromItsRing(t *testing.T) {
 	log := newReplicaLog(7)
-	s := openMirror(t, Config{}, log, nil)
+	s := openFedShard(t, Config{}, log, nil)
 	sub, err := s.Subscribe(SubscribeOptions{ID: 1, Start: wire.Start{Kind: wire.StartLatest}, Offsets: true})
 	if err != nil {
 		t.Fatal(err)
@@ -124,11 +124,11 @@ func TestMirrorServesLiveReadersFromItsRing(t *testing.T) {
 	}
 }
 
-// A subscription may start at the source's committed mark, ahead of the mirror. Until the mirror reaches it, neither
+// A subscription may start at the source's committed mark, ahead of the fed shard. Until the fed shard reaches it, neither
 // Next nor Direct returns records, and it has no lag.
-func TestMirrorReadersWaitForTheMark(t *testing.T) {
+func TestFedShardReadersWaitForTheMark(t *testing.T) {
 	for _, onFull := range []OnFull{DropNew, Block} {
-		s := openMirror(t, Config{Queue: Queue{Entries: 2, OnFull: onFull}}, newReplicaLog(0), nil)
+		s := openFedShard(t, Config{Queue: Queue{Entries: 2, OnFull: onFull}}, newReplicaLog(0), nil)
 		sub, err := s.Subscribe(SubscribeOptions{ID: 1, Start: wire.StartAt(9), Live: 9, Offsets: true, Lagged: true})
 		if err != nil {
 			t.Fatal(err)
@@ -157,8 +157,8 @@ func TestMirrorReadersWaitForTheMark(t *testing.T) {
 }
 
 // Feed and Jump reject offsets below the committed mark.
-func TestMirrorNeverGoesBack(t *testing.T) {
-	s := openMirror(t, Config{}, newReplicaLog(5), nil)
+func TestFedShardNeverGoesBack(t *testing.T) {
+	s := openFedShard(t, Config{}, newReplicaLog(5), nil)
 	if err := s.Feed(5, 1, []wire.Records{records("a")}); err != nil {
 		t.Fatal(err)
 	}
@@ -173,10 +173,10 @@ func TestMirrorNeverGoesBack(t *testing.T) {
 	}
 }
 
-// A mirror passes publishes to its proposer and does not store them.
-func TestMirrorPublishesThroughItsProposer(t *testing.T) {
+// A fed shard passes publishes to its proposer and does not store them.
+func TestFedShardPublishesThroughItsProposer(t *testing.T) {
 	to := &sink{}
-	s := openMirror(t, Config{}, newReplicaLog(0), to)
+	s := openFedShard(t, Config{}, newReplicaLog(0), to)
 	s.Publish(&Publish{Records: records("a"), Done: func(Result) {}})
 	if len(to.got) != 1 || s.Mark() != 0 {
 		t.Errorf("%d publishes proposed, mark %d; want 1 and 0", len(to.got), s.Mark())
