@@ -213,6 +213,7 @@ func (c *Client) UpdateStandby(ctx context.Context, name Name, req StandbyUpdate
 }
 
 // dropPlacements removes the placements if err shows that the broker's release lacks them, and reports whether it did.
+// Such a release names the unknown field only in the text of its JSON decoder's error.
 func (l *SourceLayout) dropPlacements(err error) bool {
 	rejected := err != nil && l.Placements != nil && strings.Contains(err.Error(), `"placements"`)
 	if rejected {
