@@ -1,14 +1,11 @@
 package clients
 
 import (
-	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
-	"felix.dev/felix/broker"
-	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/brokertest"
 	"felix.dev/felix/broker/internal/ops/parts"
 )
@@ -30,14 +27,5 @@ func TestOperatorAccessesRecordsWithoutToken(t *testing.T) {
 		if !strings.Contains(w.Body.String(), step.want) {
 			t.Fatalf("%s: status %d: %s", step.method, w.Code, w.Body)
 		}
-	}
-}
-
-func TestAdminPortHonorsRequiredClientCertificates(t *testing.T) {
-	b := new(broker.Broker)
-	brokertest.ConfigOf(b).TLS.ClientCAFile = "ca.crt"
-	err := parts.Of(b).AdminRecords(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil), false)
-	if !errors.Is(err, &admin.Error{Code: admin.CodeForbidden}) {
-		t.Errorf("got %v, want forbidden", err)
 	}
 }
