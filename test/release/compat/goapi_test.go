@@ -29,9 +29,11 @@ import (
 type packageSet map[string]*types.Package
 
 func (b *build) packagePatterns() []string {
-	patterns := []string{"./api/...", "./broker/...", "./client/...", "./controllers/...", "./cmd/felix/..."}
+	patterns := []string{"./api/...", "./broker/...", "./client/...", "./controllers/..."}
 	if b == current {
-		patterns = append(patterns, "./internal/...") // for movedTo
+		patterns = append(patterns, "./internal/...") // the settings, and the targets of movedTo
+	} else {
+		patterns = append(patterns, "./"+releasedSettings)
 	}
 	if _, err := os.Stat(filepath.Join(b.dir, "felixtest")); err == nil { // not every release has it
 		patterns = append(patterns, "./felixtest")

@@ -11,11 +11,13 @@ import (
 	"testing"
 )
 
+const releasedSettings = "cmd/felix/internal/settings"
+
 func TestConfigurationKeys(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released *build) {
 		keys := func(set packageSet) []string {
-			settings := cmp.Or(set["internal/cli/settings"], set["cmd/felix/internal/settings"])
+			settings := cmp.Or(set["internal/cli/settings"], set[releasedSettings])
 			return slices.Concat(keysOf(set["broker"], "Config"), keysOf(settings, "ContextFile"))
 		}
 		before, after := released.packageSet(t), current.packageSet(t)
