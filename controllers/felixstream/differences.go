@@ -37,10 +37,11 @@ func differences(s *snapshot, d decision, cause *status.StreamProblem) *status.S
 	return newProblem(cause.Reason, "%s", strings.Join(parts, "; "))
 }
 
-// differenceEvent returns a warning if the conditions report a new difference that the operator will not remove.
+// differenceEvent returns a warning if the conditions report a new difference that the operator will not or cannot remove.
 func differenceEvent(before, after []metav1.Condition) *pendingEvent {
 	was, is := meta.FindStatusCondition(before, v1alpha1.ConditionMatchesSpec), meta.FindStatusCondition(after, v1alpha1.ConditionMatchesSpec)
-	if is.Reason != v1alpha1.ReasonSettingsKept && is.Reason != v1alpha1.ReasonExtraShards || was != nil && was.Message == is.Message && was.Reason == is.Reason {
+	lasting := []string{v1alpha1.ReasonSettingsKept, v1alpha1.ReasonExtraShards, v1alpha1.ReasonInvalid, v1alpha1.ReasonFailed}
+	if !slices.Contains(lasting, is.Reason) || was != nil && was.Message == is.Message && was.Reason == is.Reason {
 		return nil
 	}
 	return &pendingEvent{warning: true, reason: is.Reason, action: "Update", text: is.Message}

@@ -2,6 +2,7 @@ package felixstream
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -302,6 +303,10 @@ func TestBrokerRejectionsAreReported(t *testing.T) {
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 	if s := w.stream("orders"); s.Status.Applied == specHash(desiredSpec(s)) {
 		t.Error("what was refused counts as applied")
+	}
+	w.reconcile("orders")
+	if got := w.heard.all(); strings.Count(got, v1alpha1.ReasonInvalid) != 1 {
+		t.Errorf("reconcile a rejected change twice: got events %q, want one Invalid", got)
 	}
 }
 
