@@ -6,13 +6,12 @@ import (
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // KeyRouting is what publishes need from the catalog and from other shards, so that keys can move between shards.
 type KeyRouting interface {
-	// RecordPlacement stores facts in the catalog, so that the stream is no longer Routed.
-	RecordPlacement(context.Context, *stream.Stream, shardplan.Placement) error
+	// ClearRouted stores in the catalog that the stream is no longer Routed.
+	ClearRouted(context.Context, *stream.Stream) error
 	// FindMessageIDs asks a shard, on any broker, for message IDs. It retries until the context ends.
 	FindMessageIDs(ctx context.Context, st *stream.Stream, shard uint32, ids [][]byte) (stream.KnownIDs, error)
 	// FindLiveKey asks a shard, on any broker, for one of the keys whose newest record there is not a tombstone. It

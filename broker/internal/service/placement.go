@@ -14,6 +14,19 @@ import (
 // advisoryWait is how long a publish waits for the catalog to store advisory facts, and the pause between later attempts.
 const advisoryWait = time.Second
 
+// PlacementRecorder is a KeyRouting that can also store which shards a key may be in.
+type PlacementRecorder interface {
+	// RecordPlacement stores facts in the catalog, so that the stream is no longer Routed.
+	RecordPlacement(context.Context, *stream.Stream, shardplan.Placement) error
+}
+
+func (s *Service) recordPlacement(ctx context.Context, st *stream.Stream, facts shardplan.Placement) error {
+	if recorder, ok := s.KeyRouting.(PlacementRecorder); ok {
+		return recorder.RecordPlacement(ctx, st, facts)
+	}
+	return s.KeyRouting.ClearRouted(ctx, st)
+}
+
 // keyedWrite describes where a batch stores its keys.
 type keyedWrite struct {
 	shard     uint32
@@ -36,8 +49,9 @@ func (w keyedWrite) missingFacts(l shardplan.Layout) (facts shardplan.Placement,
 
 // recordsPlacements reports whether this broker examines the keys of writes to st. A relay leaves that to its upstream.
 func (s *Service) recordsPlacements(st *stream.Stream) bool {
+	_, storesFacts := s.KeyRouting.(PlacementRecorder)
 	return s.KeyRouting != nil && st.Durability != stream.Postgres &&
-		(st.Routed || st.Placements != nil || s.Capabilities.Enabled(capability.KeyPlacements))
+		(st.Routed || storesFacts && (st.Placements != nil || s.Capabilities.Enabled(capability.KeyPlacements)))
 }
 
 // admitKeys must precede each write, so that the catalog explains the shard of every stored key.
@@ -78,7 +92,7 @@ func (g *publishGate) recordWrite(ctx context.Context, st *stream.Stream, w keye
 		st = current
 	}
 	if facts, _ := w.missingFacts(st.Layout()); facts != 0 {
-		return g.svc.KeyRouting.RecordPlacement(ctx, st, facts)
+		return g.svc.recordPlacement(ctx, st, facts)
 	}
 	return nil
 }
@@ -100,7 +114,7 @@ func (g *publishGate) recordLater(st *stream.Stream, facts shardplan.Placement) 
 	g.svc.Go(func() {
 		for facts != 0 && sleep.For(g.svc.polls, advisoryWait) == nil {
 			ctx, cancel := context.WithTimeout(g.svc.polls, leaderWait)
-			err := g.svc.KeyRouting.RecordPlacement(ctx, st, facts)
+			err := g.svc.recordPlacement(ctx, st, facts)
 			cancel()
 			current, lookupErr := g.svc.Directory.Stream(st.Name)
 			g.mu.Lock()

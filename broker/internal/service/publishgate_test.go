@@ -36,7 +36,7 @@ func (d *growingDirectory) Stream(stream.Name) (*stream.Stream, error) { return 
 func (d *growingDirectory) Generation() uint64                         { return 0 }
 func (d *growingDirectory) Brokers() []wire.Broker                     { return nil }
 
-func (d *growingDirectory) RecordPlacement(context.Context, *stream.Stream, shardplan.Placement) error {
+func (d *growingDirectory) ClearRouted(context.Context, *stream.Stream) error {
 	return errors.New("a routed publish cleared Routed")
 }
 

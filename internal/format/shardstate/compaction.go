@@ -66,6 +66,9 @@ func CompactCommand(before, tombstonesBefore, cleaned uint64) Command {
 	return Command{Machine: compactMachine, Data: u64(u64(u64(nil, before), tombstonesBefore), cleaned)}
 }
 
+// Cleaned is another name of AgingBefore, which programs can reach through stream.Shard.
+func (c Compaction) Cleaned() uint64 { return c.AgingBefore() }
+
 // AgingBefore returns the offset below which the lifetime of tombstones has begun.
 func (c Compaction) AgingBefore() uint64 {
 	if len(c.Pending) == 0 {

@@ -127,6 +127,7 @@ func TestGoAPI(t *testing.T) {
 
 var (
 	typeChange    = regexp.MustCompile(`^\S+: changed from (.+) to (.+)$`)
+	anyName       = regexp.MustCompile(`\w[\w./]*`)
 	qualifiedName = regexp.MustCompile(regexp.QuoteMeta(module) + `/[\w/]+\.\w+`)
 )
 
@@ -157,11 +158,19 @@ func onlyAliased(message string, before, after *types.Package, set packageSet) b
 	if m == nil {
 		return false
 	}
-	if name := strings.TrimLeft(m[1], "[]*"); m[1] == m[2] { // an alias in this package, whose target may have moved
-		if was, is := before.Scope().Lookup(name), after.Scope().Lookup(name); was != nil && is != nil {
-			m[1], m[2] = types.Unalias(was.Type()).String(), types.Unalias(is.Type()).String()
-		}
+	if m[1] == m[2] { // it mentions an alias in this package, whose target may have moved
+		m[1], m[2] = expandAliases(m[1], before), expandAliases(m[2], after)
 	}
 	from := qualifiedName.ReplaceAllStringFunc(m[1], resolve)
 	return from != m[1] && from == qualifiedName.ReplaceAllStringFunc(m[2], resolve)
+}
+
+// expandAliases replaces the names of p's aliases in the text of a type with their targets.
+func expandAliases(text string, p *types.Package) string {
+	return anyName.ReplaceAllStringFunc(text, func(name string) string {
+		if alias, ok := p.Scope().Lookup(name).(*types.TypeName); ok && alias.IsAlias() {
+			return types.Unalias(alias.Type()).String()
+		}
+		return name
+	})
 }

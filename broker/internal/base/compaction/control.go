@@ -18,8 +18,9 @@ const StallAfter = time.Minute
 type Status struct {
 	// Before and TombstonesBefore are the replicated offsets; see shardstate.Compaction.
 	Before, TombstonesBefore uint64
-	// Cleaned and Swept are the offsets below which this copy has removed superseded records and tombstones.
-	Cleaned, Swept uint64
+	// Cleaned and Purged are the offsets below which this copy has removed superseded records and tombstones.
+	// They are the log's Cleaned and Swept marks. Programs can reach these fields through stream.Shard.
+	Cleaned, Purged uint64
 	// DirtyBytes is the size of the records from Cleaned on.
 	DirtyBytes int64
 	// CountedBytes is the size that counts toward a size limit.

@@ -184,7 +184,7 @@ func (s *shard) observe() {
 		s.extent, s.status.DirtyBytes = now, s.Segments.RecordBytesAfter(max(now.oldest, now.marks.Cleaned))
 	}
 	s.status.Before, s.status.TombstonesBefore = decided.Before, decided.TombstonesBefore
-	s.status.Cleaned, s.status.Swept = now.marks.Cleaned, now.marks.Swept
+	s.status.Cleaned, s.status.Purged = now.marks.Cleaned, now.marks.Swept
 	s.kept = s.Tables().Kept()
 }
 

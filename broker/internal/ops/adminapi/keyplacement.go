@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/rules/shardplan"
@@ -23,7 +24,14 @@ const (
 	sampleRecords, sampleBytes = 256, 256 << 10
 )
 
-// RecordPlacement implements service.KeyRouting. Before format version 9, it only clears Routed.
+var _ service.PlacementRecorder = Streams{}
+
+// ClearRouted implements service.KeyRouting.
+func (a Streams) ClearRouted(ctx context.Context, st *stream.Stream) error {
+	return a.RecordPlacement(ctx, st, shardplan.Unknown)
+}
+
+// RecordPlacement implements service.PlacementRecorder. Before format version 9, it only clears Routed.
 func (a Streams) RecordPlacement(ctx context.Context, st *stream.Stream, facts shardplan.Placement) error {
 	e, err := a.entryOf(st)
 	if err != nil {
