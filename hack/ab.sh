@@ -37,11 +37,11 @@ echo "building A: $(git log -1 --format='%h %s' "$commit")"
 build "$work/base" "$work/felix-a"
 echo "building B: work tree on $(git describe --always --dirty)"
 build "$root" "$work/felix-b"
-go build -buildvcs=false -o "$work/abtest" ./hack/abtest
+go build -buildvcs=false -o "$work/bench" ./test/bench
 
 # Keep the brokers' data out of the checkout.
 cd "$work"
-"$work/abtest" -v \
+"$work/bench" ab -v \
 	-n "${PAIRS:-10}" \
 	-timeout "${TIMEOUT:-2m}" \
 	-json "${METRICS:-msgs_per_s,broker_cpu_s_per_mdeliveries,p99_us}" \

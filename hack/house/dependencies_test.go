@@ -26,6 +26,7 @@ func TestDependencies(t *testing.T) {
 		documented[string(m[1])] = true
 	}
 
+	required := map[string]bool{}
 	for _, file := range []string{"go.mod", "hack/tools/go.mod", "hack/kubetools/go.mod", "hack/charttools/go.mod", "hack/image/go.mod"} {
 		var mod struct {
 			Require []struct {
@@ -46,11 +47,13 @@ func TestDependencies(t *testing.T) {
 			if !documented[r.Path] {
 				t.Errorf("%s requires %s, and docs/internals/dependencies.md has no line for it: what for, what else was considered, licence", file, r.Path)
 			}
-			delete(documented, r.Path)
+			required[r.Path] = true
 		}
 	}
 	for path := range documented {
-		t.Errorf("docs/internals/dependencies.md has a line for %s, which nothing requires directly", path)
+		if !required[path] {
+			t.Errorf("docs/internals/dependencies.md has a line for %s, which nothing requires directly", path)
+		}
 	}
 }
 

@@ -44,19 +44,36 @@ func parseLine(out []byte) (metrics, error) {
 	return m, nil
 }
 
-// parseReport parses the last JSON line that felix bench printed, or the whole output of felix demo.
-func parseReport(out []byte) (metrics, json.RawMessage, error) {
-	var raw json.RawMessage
-	for line := range bytes.Lines(out) {
-		if bytes.HasPrefix(line, []byte("{")) && json.Valid(line) {
-			raw = bytes.TrimSpace(line)
+var errNoObject = errors.New("no JSON object in the output")
+
+// lastObject returns the last top-level JSON object that starts a line, ignoring any progress output around it.
+func lastObject(out []byte) (json.RawMessage, error) {
+	var last json.RawMessage
+	for len(out) > 0 {
+		used := bytes.IndexByte(out, '\n') + 1
+		if out[0] == '{' {
+			var object json.RawMessage
+			decoder := json.NewDecoder(bytes.NewReader(out))
+			if decoder.Decode(&object) == nil {
+				last, used = object, int(decoder.InputOffset())
+			}
 		}
+		if used == 0 {
+			break
+		}
+		out = out[used:]
 	}
-	if raw == nil && json.Valid(out) {
-		raw = out
+	if last == nil {
+		return nil, errNoObject
 	}
-	if raw == nil {
-		return nil, nil, errors.New("no report in the output")
+	return last, nil
+}
+
+// parseReport parses the last JSON object that felix bench or felix demo printed.
+func parseReport(out []byte) (metrics, json.RawMessage, error) {
+	raw, err := lastObject(out)
+	if err != nil {
+		return nil, nil, err
 	}
 	var object map[string]any
 	if err := json.Unmarshal(raw, &object); err != nil {
@@ -84,7 +101,7 @@ func flatten(m metrics, prefix string, object map[string]any) {
 // addFailoverTimes adds the median, minimum and maximum time from a kill to the next acknowledgement.
 func addFailoverTimes(m metrics, object map[string]any) {
 	kills, _ := object["kills"].([]any)
-	var took []float64
+	var took sample
 	for _, k := range kills {
 		if k, ok := k.(map[string]any); ok {
 			if ms, ok := k["next_ack_ms"].(float64); ok {
@@ -93,6 +110,6 @@ func addFailoverTimes(m metrics, object map[string]any) {
 		}
 	}
 	if len(took) > 0 {
-		m["next_ack_ms.median"], m["next_ack_ms.least"], m["next_ack_ms.most"] = median(took), slices.Min(took), slices.Max(took)
+		m["next_ack_ms.median"], m["next_ack_ms.least"], m["next_ack_ms.most"] = took.median(), slices.Min(took), slices.Max(took)
 	}
 }

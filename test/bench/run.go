@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"time"
@@ -56,12 +55,7 @@ func (r *runner) runRounds(ctx context.Context, groups []group, n int) ([]result
 			if g.firstRoundOnly && number > 0 {
 				continue
 			}
-			cs := r.runnableCommands(g)
-			for i := range cs {
-				c := cs[i]
-				if number%2 == 1 {
-					c = cs[len(cs)-1-i]
-				}
+			for i, c := range inRoundOrder(number, r.runnableCommands(g)...) {
 				res := r.run(ctx, c)
 				res.Round, res.Group, res.Fresh = number, g.name, number == 0 && i == 0
 				if err := ctx.Err(); err != nil {
@@ -80,31 +74,27 @@ func (r *runner) runRounds(ctx context.Context, groups []group, n int) ([]result
 
 // run executes c once and parses its output. A failure is stored in the result's Error field.
 func (r *runner) run(ctx context.Context, c command) result {
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	program, args := r.paths[c.tool], c.args
+	argv := append([]string{r.paths[c.tool]}, c.args...)
 	if c.maxFiles > 0 {
-		program, args = "sh", append([]string{"-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(c.maxFiles), program}, args...)
+		argv = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(c.maxFiles)}, argv...)
 	}
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.WaitDelay = 5 * time.Second
+	var env []string
 	if c.singleProc {
-		cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
+		env = []string{"GOMAXPROCS=1"}
 	}
-	var out, errOut bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errOut
+	var errOut bytes.Buffer
 	res := result{
 		Command: c.name, Line: string(c.tool) + " " + strings.Join(c.args, " "),
 		Started: time.Now().UTC(), Load: loadavg(),
 	}
-	err := cmd.Run()
+	out, _, err := execute(ctx, r.timeout, argv, env, &errOut)
 	res.Seconds = time.Since(res.Started).Seconds()
 	var perr error
 	if c.tool == felix {
-		res.Metrics, res.Report, perr = parseReport(out.Bytes())
+		res.Metrics, res.Report, perr = parseReport(out)
 	} else {
-		res.Metrics, perr = parseLine(out.Bytes())
-		res.Output = strings.TrimSpace(out.String())
+		res.Metrics, perr = parseLine(out)
+		res.Output = strings.TrimSpace(string(out))
 	}
 	switch {
 	case err != nil:

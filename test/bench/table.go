@@ -10,7 +10,7 @@ import (
 )
 
 // samples returns the value of v in each round of a group, and the errors of the runs that did not produce it.
-func samples(results []result, group string, v metricRef) (all []float64, failed []string) {
+func samples(results []result, group string, v metricRef) (all sample, failed []string) {
 	for _, r := range results {
 		if r.Group != group || r.Command != v.command {
 			continue
@@ -30,11 +30,6 @@ func samples(results []result, group string, v metricRef) (all []float64, failed
 		}
 	}
 	return all, failed
-}
-
-func median(v []float64) float64 {
-	s := slices.Sorted(slices.Values(v))
-	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
 type row struct {
@@ -60,7 +55,7 @@ func evaluateCell(c cell, results []result) row {
 		r.verdict, r.missing = "not run", true
 		return r
 	}
-	r.product = median(product)
+	r.product = product.median()
 	r.outcome, r.low, r.high = r.product, slices.Min(product), slices.Max(product)
 	if c.reference != nil {
 		reference, failed := samples(results, c.group, *c.reference)
@@ -71,7 +66,7 @@ func evaluateCell(c cell, results []result) row {
 			}
 			return r
 		}
-		r.reference = median(reference)
+		r.reference = reference.median()
 		r.outcome = r.product / r.reference
 		r.low, r.high = ratioRange(product, reference)
 	}

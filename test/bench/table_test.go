@@ -69,7 +69,7 @@ func TestJudge(t *testing.T) {
 
 func TestInverse(t *testing.T) {
 	got, failed := samples(runs("g", felixName, "broker_cpu_s_per_mdeliveries", 2, 0), "g", perCPU(felixName))
-	if diff := cmp.Diff(got, []float64{5e5}); diff != "" || len(failed) != 1 {
+	if diff := cmp.Diff(got, sample{5e5}); diff != "" || len(failed) != 1 {
 		t.Errorf("failed %q (-got +want)\n%s", failed, diff)
 	}
 }

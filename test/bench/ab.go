@@ -6,32 +6,16 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"strings"
 	"time"
 )
-
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
-	stop()
-	if err == nil || errors.Is(err, flag.ErrHelp) {
-		return
-	}
-	fmt.Fprintln(os.Stderr, "abtest:", err)
-	if _, usage := errors.AsType[*usageError](err); usage {
-		os.Exit(2)
-	}
-	os.Exit(1)
-}
 
 type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
 func (e *usageError) Unwrap() error { return e.err }
 
-type options struct {
+type abOptions struct {
 	pairs   int
 	timeout time.Duration
 	alpha   float64
@@ -40,11 +24,11 @@ type options struct {
 	a, b    side
 }
 
-func parseFlags(args []string, errOut io.Writer) (options, error) {
-	flags := flag.NewFlagSet("abtest", flag.ContinueOnError)
+func parseABFlags(args []string, errOut io.Writer) (abOptions, error) {
+	flags := flag.NewFlagSet("bench ab", flag.ContinueOnError)
 	flags.SetOutput(errOut)
 	var (
-		o        options
+		o        abOptions
 		a        = flags.String("a", "", "command A: the baseline")
 		b        = flags.String("b", "", "command B: the candidate")
 		expr     = flags.String("metric", "", "regular expression with one group, looked for in the output")
@@ -55,7 +39,7 @@ func parseFlags(args []string, errOut io.Writer) (options, error) {
 	flags.Float64Var(&o.alpha, "alpha", 0.05, "significance level")
 	flags.BoolVar(&o.verbose, "v", false, "print each pair's values")
 	if err := flags.Parse(args); err != nil {
-		return options{}, &usageError{err}
+		return abOptions{}, &usageError{err}
 	}
 
 	var problems []error
@@ -85,13 +69,13 @@ func parseFlags(args []string, errOut io.Writer) (options, error) {
 		problems = append(problems, errors.New("need both -a and -b"))
 	}
 	if err := errors.Join(append(problems, errA, errB)...); err != nil {
-		return options{}, &usageError{err}
+		return abOptions{}, &usageError{err}
 	}
 	return o, nil
 }
 
-func run(ctx context.Context, args []string, out, errOut io.Writer) error {
-	o, err := parseFlags(args, errOut)
+func runAB(ctx context.Context, args []string, out, errOut io.Writer) error {
+	o, err := parseABFlags(args, errOut)
 	if err != nil {
 		return err
 	}

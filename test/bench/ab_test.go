@@ -55,7 +55,7 @@ func TestInterleaveStops(t *testing.T) {
 
 func TestParseReportsEveryProblem(t *testing.T) {
 	var errOut bytes.Buffer
-	_, err := parseFlags([]string{"-n", "1", "-alpha", "2", "-metric", "(", "-a", "x"}, &errOut)
+	_, err := parseABFlags([]string{"-n", "1", "-alpha", "2", "-metric", "(", "-a", "x"}, &errOut)
 	if _, ok := errors.AsType[*usageError](err); !ok {
 		t.Fatalf("error %v, want a usage error", err)
 	}
@@ -80,7 +80,7 @@ func TestRunComparesTwoCommands(t *testing.T) {
 	a := script(t, "a", `echo "progress"; echo "{\"args\": $#, \"rate\": 100}"`)
 	b := script(t, "b", `echo "{\"args\": $#, \"rate\": 150}"`)
 	var out, errOut bytes.Buffer
-	err := run(t.Context(), []string{"-n", "3", "-json", "rate,args", "-a", a + " one", "-b", b + " one", "--", "two", "three"}, &out, &errOut)
+	err := run(t.Context(), []string{"ab", "-n", "3", "-json", "rate,args", "-a", a + " one", "-b", b + " one", "--", "two", "three"}, &out, &errOut)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, errOut.String())
 	}
@@ -101,7 +101,7 @@ func TestRunFails(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errOut bytes.Buffer
-			err := run(t.Context(), []string{"-n", "2", "-json", "rate", "-a", good, "-b", c.bad}, &out, &errOut)
+			err := run(t.Context(), []string{"ab", "-n", "2", "-json", "rate", "-a", good, "-b", c.bad}, &out, &errOut)
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error %v, want %q in it", err, c.want)
 			}

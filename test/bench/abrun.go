@@ -1,14 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os/exec"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -29,25 +25,13 @@ func newSide(name, command string, shared []string) (side, error) {
 
 // measure runs the command once and returns one value per metric. The command's standard error is streamed to errOut.
 func (s side) measure(ctx context.Context, timeout time.Duration, metrics []metric, errOut io.Writer) ([]float64, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, s.argv[0], s.argv[1:]...) //nolint:gosec // this tool exists to run the user's commands
-	// The command may start a broker, so it runs in its own process group and a timeout kills the whole group.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = 5 * time.Second
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, errOut
-	if err := cmd.Run(); err != nil {
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return nil, fmt.Errorf("side %s: %s: took longer than %v", s.name, strings.Join(s.argv, " "), timeout)
-		}
-		return nil, fmt.Errorf("side %s: %s: %w\n%s", s.name, strings.Join(s.argv, " "), err, out.Bytes())
+	out, cpu, err := execute(ctx, timeout, s.argv, nil, errOut)
+	if err != nil {
+		return nil, fmt.Errorf("side %s: %s: %w\n%s", s.name, strings.Join(s.argv, " "), err, out)
 	}
-	cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	values := make([]float64, len(metrics))
 	for i, m := range metrics {
-		v, err := m.extract(out.Bytes(), cpu)
+		v, err := m.extract(out, cpu)
 		if err != nil {
 			return nil, fmt.Errorf("side %s: %w", s.name, err)
 		}
@@ -56,7 +40,7 @@ func (s side) measure(ctx context.Context, timeout time.Duration, metrics []metr
 	return values, nil
 }
 
-// interleave runs both sides n times, in the order A B, B A, A B, ..., so that drift on the host affects both equally.
+// interleave runs both sides n times, in the order A B, B A, A B and so on.
 // One warm-up run of each side is discarded. It returns one sample per metric and side.
 func interleave(n int, metrics int, run func(second bool) ([]float64, error), onPair func(pair int, a, b []float64)) (a, b []sample, err error) {
 	a, b = make([]sample, metrics), make([]sample, metrics)
@@ -67,16 +51,9 @@ func interleave(n int, metrics int, run func(second bool) ([]float64, error), on
 	}
 	for pair := range n {
 		var values [2][]float64
-		for turn := range 2 {
-			second := (pair+turn)%2 == 1
-			v, err := run(second)
-			if err != nil {
+		for _, i := range inRoundOrder(pair, 0, 1) {
+			if values[i], err = run(i == 1); err != nil {
 				return nil, nil, err
-			}
-			if second {
-				values[1] = v
-			} else {
-				values[0] = v
 			}
 		}
 		for m := range metrics {

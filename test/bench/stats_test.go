@@ -2,12 +2,26 @@ package main
 
 import (
 	"math"
+	"slices"
 	"testing"
 )
 
 func near(got, want, tolerance float64) bool {
 	return math.Abs(got-want) <= tolerance*math.Max(1, math.Abs(want))
 }
+
+// pairedWith runs the paired test on df+1 log ratios whose mean is t and whose standard error is 1.
+func pairedWith(t, df, alpha float64) pairedResult {
+	a, b := slices.Repeat(sample{1}, int(df)+1), slices.Repeat(sample{math.Exp(t)}, int(df)+1)
+	deviation := math.Sqrt(df * (df + 1) / 2)
+	b[0], b[1] = math.Exp(t-deviation), math.Exp(t+deviation)
+	result, _ := pairedTest(a, b, alpha)
+	return result
+}
+
+func pValue(t, df float64) float64 { return pairedWith(t, df, 0.05).p }
+
+func tQuantile(p, df float64) float64 { return math.Log(pairedWith(0, df, 2*(1-p)).high) }
 
 // TestPValue compares with printed tables of Student's t-distribution.
 func TestPValue(t *testing.T) {
@@ -23,7 +37,7 @@ func TestPValue(t *testing.T) {
 		{"sign does not matter", -2.228, 10, 0.05},
 		{"no difference", 0, 7, 1},
 		{"not a number", math.NaN(), 7, 1},
-		{"infinite", math.Inf(1), 7, 0},
+		{"huge", 500, 7, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if got := pValue(c.t, c.df); math.Abs(got-c.want) > 2e-4 {
@@ -102,6 +116,9 @@ func TestWithoutSpread(t *testing.T) {
 	}
 	if got := welchTest(same, more); got.p != 0 || !math.IsInf(got.t, 1) {
 		t.Errorf("different constants: %+v", got)
+	}
+	if got := welchTest(sample{0, 0, 0}, sample{0.1, 0.1, 0.1}); got.p != 0 {
+		t.Errorf("constants with an inexact mean: got p = %v, want 0", got.p)
 	}
 	if got, ok := pairedTest(same, more, 0.05); !ok || got.p != 0 || !near(got.ratio, 1.2, 1e-12) {
 		t.Errorf("paired, different constants: %+v %v", got, ok)

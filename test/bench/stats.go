@@ -3,10 +3,17 @@ package main
 import (
 	"math"
 	"slices"
+
+	"golang.org/x/perf/benchmath"
 )
 
 // sample is one side's values of one metric, in the order in which they were measured.
 type sample []float64
+
+// sorted returns a copy of s for package benchmath, which sorts its input.
+func (s sample) sorted() *benchmath.Sample {
+	return benchmath.NewSample(slices.Clone(s), &benchmath.DefaultThresholds)
+}
 
 func (s sample) mean() float64 {
 	var sum float64
@@ -18,6 +25,9 @@ func (s sample) mean() float64 {
 
 // stddev returns the sample standard deviation, with Bessel's correction.
 func (s sample) stddev() float64 {
+	if slices.Min(s) == slices.Max(s) {
+		return 0 // the mean of equal values can have a rounding error
+	}
 	m := s.mean()
 	var sum float64
 	for _, x := range s {
@@ -36,8 +46,7 @@ func (s sample) cv() float64 {
 }
 
 func (s sample) median() float64 {
-	sorted := slices.Clone(s)
-	slices.Sort(sorted)
+	sorted := s.sorted().Values
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
@@ -55,7 +64,10 @@ func welchTest(a, b sample) welchResult {
 	}
 	t := diff / math.Sqrt(va+vb)
 	df := (va + vb) * (va + vb) / (va*va/(na-1) + vb*vb/(nb-1))
-	return welchResult{t: t, df: df, p: pValue(t, df)}
+	if math.IsNaN(t) {
+		return welchResult{t: t, df: df, p: 1}
+	}
+	return welchResult{t: t, df: df, p: benchmath.AssumeNormal.Compare(a.sorted(), b.sorted()).P}
 }
 
 // pairedResult is the result of a paired t-test on the log ratios b/a of adjacent runs. low and high are the confidence
@@ -75,20 +87,13 @@ func pairedTest(a, b sample, alpha float64) (pairedResult, bool) {
 		}
 		logs[i] = math.Log(b[i] / a[i])
 	}
-	n := float64(len(logs))
-	mean, sd := logs.mean(), logs.stddev()
-	if sd == 0 {
-		r := math.Exp(mean)
-		return pairedResult{ratio: r, low: r, high: r, p: zeroVarianceP(mean)}, true
-	}
-	se := sd / math.Sqrt(n)
-	half := tQuantile(1-alpha/2, n-1) * se
+	mean := benchmath.AssumeNormal.Summary(logs.sorted(), 1-alpha)
 	return pairedResult{
-		ratio:  math.Exp(mean),
-		low:    math.Exp(mean - half),
-		high:   math.Exp(mean + half),
-		p:      pValue(mean/se, n-1),
-		spread: sd,
+		ratio:  math.Exp(mean.Center),
+		low:    math.Exp(mean.Lo),
+		high:   math.Exp(mean.Hi),
+		p:      welchTest(make(sample, len(logs)), logs).p, // against constant zeros, Welch's test is the one-sample test
+		spread: logs.stddev(),
 	}, true
 }
 

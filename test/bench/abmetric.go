@@ -1,13 +1,9 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -41,49 +37,14 @@ func regexpMetric(expr string) (metric, error) {
 // jsonMetric reads a key of the last JSON object that the run printed. Dots in key select nested objects.
 func jsonMetric(key string) metric {
 	return metric{key, func(out []byte, _ time.Duration) (float64, error) {
-		object, err := lastObject(out)
+		report, _, err := parseReport(out)
 		if err != nil {
 			return 0, fmt.Errorf("metric %q: %w", key, err)
 		}
-		var value any = object
-		for part := range strings.SplitSeq(key, ".") {
-			inner, ok := value.(map[string]any)
-			if !ok {
-				return 0, fmt.Errorf("metric %q: what holds %q is not an object", key, part)
-			}
-			if value, ok = inner[part]; !ok {
-				return 0, fmt.Errorf("metric %q: no key %q", key, part)
-			}
-		}
-		number, ok := value.(float64)
+		number, ok := report[key]
 		if !ok {
-			return 0, fmt.Errorf("metric %q: %v is not a number", key, value)
+			return 0, fmt.Errorf("metric %q: the output has no such number", key)
 		}
 		return number, nil
 	}}
-}
-
-var errNoObject = errors.New("no JSON object in the output")
-
-// lastObject returns the last top-level JSON object that starts a line, ignoring any progress output around it.
-func lastObject(out []byte) (map[string]any, error) {
-	var last map[string]any
-	for len(out) > 0 {
-		used := bytes.IndexByte(out, '\n') + 1
-		if out[0] == '{' {
-			var object map[string]any
-			decoder := json.NewDecoder(bytes.NewReader(out))
-			if decoder.Decode(&object) == nil {
-				last, used = object, int(decoder.InputOffset())
-			}
-		}
-		if used == 0 {
-			break
-		}
-		out = out[used:]
-	}
-	if last == nil {
-		return nil, errNoObject
-	}
-	return last, nil
 }
