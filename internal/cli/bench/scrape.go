@@ -1,16 +1,17 @@
 package bench
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
-	"strconv"
-	"strings"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/text/promtext"
 )
+
+// maxMetricsBytes limits a metrics response.
+const maxMetricsBytes = 256 << 20
 
 // scrape reads the named unlabelled metrics from a broker's admin API.
 func scrape(ctx context.Context, c *admin.Client, names ...string) (map[string]float64, error) {
@@ -31,23 +32,19 @@ func scrape(ctx context.Context, c *admin.Client, names ...string) (map[string]f
 
 // parseMetrics extracts the named unlabelled metrics from the Prometheus text format.
 func parseMetrics(r io.Reader, names ...string) (map[string]float64, error) {
+	text, err := io.ReadAll(io.LimitReader(r, maxMetricsBytes))
+	if err != nil {
+		return nil, fmt.Errorf("bench: metrics: %w", err)
+	}
+	series, err := promtext.Select(text, names...)
+	if err != nil {
+		return nil, fmt.Errorf("bench: %w", err)
+	}
 	found := map[string]float64{}
-	s := bufio.NewScanner(r)
-	s.Buffer(nil, 1<<20)
-	for s.Scan() {
-		name, value, ok := strings.Cut(s.Text(), " ")
-		if !ok {
-			continue
-		}
-		for _, n := range names {
-			if n == name {
-				v, err := strconv.ParseFloat(value, 64)
-				if err != nil {
-					return nil, fmt.Errorf("bench: metric %s: %w", name, err)
-				}
-				found[n] = v
-			}
+	for _, s := range series {
+		if len(s.Labels) == 0 {
+			found[s.Name] = s.Value
 		}
 	}
-	return found, s.Err()
+	return found, nil
 }

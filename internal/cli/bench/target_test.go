@@ -15,11 +15,12 @@ import (
 
 func TestParseMetrics(t *testing.T) {
 	text := "# HELP felix_udp_gso_enabled 1 if\n# TYPE felix_udp_gso_enabled gauge\nfelix_udp_gso_enabled 1\nfelix_other{a=\"b\"} 3\nfelix_udp_gro_enabled 0\n"
-	got, err := parseMetrics(strings.NewReader(text), gaugeGSO, gaugeGRO, "felix_missing")
+	text += "# TYPE felix_log_sync_seconds histogram\nfelix_log_sync_seconds_count 7\n"
+	got, err := parseMetrics(strings.NewReader(text), metricLogSyncs, gaugeGSO, gaugeGRO, "felix_missing")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(got, map[string]float64{gaugeGSO: 1, gaugeGRO: 0}); diff != "" {
+	if diff := cmp.Diff(got, map[string]float64{gaugeGSO: 1, gaugeGRO: 0, metricLogSyncs: 7}); diff != "" {
 		t.Errorf("(-got +want)\n%s", diff)
 	}
 	if _, err := parseMetrics(strings.NewReader("x y\n"), "x"); err == nil {

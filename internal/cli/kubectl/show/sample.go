@@ -1,10 +1,9 @@
 package show
 
 import (
-	"bytes"
-	"strconv"
-	"strings"
 	"time"
+
+	"felix.dev/felix/internal/text/promtext"
 )
 
 // Sample is the metrics of one broker at one time.
@@ -32,65 +31,21 @@ const (
 // ReadSample parses the Prometheus text format. It skips unknown lines, because other releases may have other metrics.
 func ReadSample(text []byte, at time.Time) Sample {
 	s := Sample{At: at, Values: map[string]float64{}, Streams: map[string]map[string]float64{}, States: map[string]float64{}}
-	for line := range bytes.Lines(text) {
-		name, labels, value, ok := parseMetricLine(string(line))
-		if !ok {
-			continue
-		}
-		switch name {
+	series, _ := promtext.Select(text, // a malformed line must not hide the others
+		metricPublishRecords, metricPublishBytes, metricEgressRecords, metricEgressBytes, metricConnections,
+		metricSubscriptions, metricStreamRecords, metricStreamSubscriptions, metricStreamLagMax, metricStreamDropped)
+	for _, m := range series {
+		switch m.Name {
 		case metricPublishRecords, metricPublishBytes, metricEgressRecords, metricEgressBytes, metricConnections:
-			s.Values[name] += value
+			s.Values[m.Name] += m.Value
 		case metricSubscriptions:
-			s.States[labels["state"]] += value
+			s.States[m.Labels["state"]] += m.Value
 		case metricStreamRecords, metricStreamSubscriptions, metricStreamLagMax, metricStreamDropped:
-			if s.Streams[name] == nil {
-				s.Streams[name] = map[string]float64{}
+			if s.Streams[m.Name] == nil {
+				s.Streams[m.Name] = map[string]float64{}
 			}
-			s.Streams[name][labels["stream"]] += value
+			s.Streams[m.Name][m.Labels["stream"]] += m.Value
 		}
 	}
 	return s
-}
-
-// parseMetricLine parses a line of the form NAME{LABEL="VALUE",...} NUMBER.
-func parseMetricLine(line string) (name string, labels map[string]string, value float64, ok bool) {
-	line = strings.TrimSpace(line)
-	if line == "" || line[0] == '#' {
-		return "", nil, 0, false
-	}
-	end := strings.IndexAny(line, "{ ")
-	if end < 0 {
-		return "", nil, 0, false
-	}
-	name, rest := line[:end], line[end:]
-	if rest[0] == '{' {
-		if labels, rest, ok = parseLabels(rest[1:]); !ok {
-			return "", nil, 0, false
-		}
-	}
-	number, _, _ := strings.Cut(strings.TrimSpace(rest), " ") // drop the optional timestamp after the value
-	value, err := strconv.ParseFloat(number, 64)
-	return name, labels, value, err == nil
-}
-
-func parseLabels(text string) (labels map[string]string, rest string, ok bool) {
-	labels = map[string]string{}
-	for {
-		text = strings.TrimLeft(text, ", ")
-		if after, done := strings.CutPrefix(text, "}"); done {
-			return labels, after, true
-		}
-		key, after, found := strings.Cut(text, "=")
-		if !found {
-			return nil, "", false
-		}
-		quoted, err := strconv.QuotedPrefix(after)
-		if err != nil {
-			return nil, "", false
-		}
-		if labels[key], err = strconv.Unquote(quoted); err != nil {
-			return nil, "", false
-		}
-		text = after[len(quoted):]
-	}
 }

@@ -1,0 +1,2 @@
+// Package promtext reads selected series from the Prometheus text format.
+package promtext
