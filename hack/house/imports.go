@@ -21,7 +21,7 @@ func (c component) isLeaf() bool {
 // the admin client and the Go client. They also read logs and generate keys offline.
 var toolImports = []string{
 	"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs",
-	"broker/wal", "broker/wire", "client", "internal/cli/bench", "internal/cli/steering", "internal/cli/demo", "internal/cli/devcluster",
+	"broker/wal", "broker/wire", "client", "internal/cli/bench", "internal/cli/clusterops", "internal/cli/demo", "internal/cli/devcluster",
 	"internal/cli/settings", "internal/copy/", "internal/format/", "internal/format/inventory", "internal/format/logpage", "internal/format/statelog",
 	"internal/rules/", "internal/transport",
 }
@@ -57,7 +57,7 @@ var allowedPackages = map[string][]string{
 	"cmd/felix-operator":    {"api/v1alpha1", "controllers"},
 	"cmd/kubectl-felix":     {"internal/cli/kubectl"},
 	// The plugin uses the operator's object names, CA and volume checks, and the public clients. It embeds felix pub and sub.
-	"internal/cli/kubectl": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "controllers/desired", "controllers/pki", "controllers/plan", "internal/cli/felix", "internal/cli/settings", "internal/cli/steering"},
+	"internal/cli/kubectl": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "controllers/desired", "controllers/pki", "controllers/plan", "internal/cli/felix", "internal/cli/settings", "internal/cli/clusterops"},
 }
 
 // controllerImports lists the packages that a controller may import.

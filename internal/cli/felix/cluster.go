@@ -2,7 +2,6 @@ package felix
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 )
 
 func (a *app) clusterCommand() *cobra.Command {
@@ -50,25 +50,25 @@ func newClusterWait(cmd *cobra.Command) *clusterWait {
 	return w
 }
 
-// changeCluster runs the callback with adminTimeout and a new request ID, which makes its retries idempotent.
-func (a *app) changeCluster(ctx context.Context, operation string, do func(ctx context.Context, requestID string) error) error {
+// change is like send, for a change that only this program offers.
+func (q adminClient) change(ctx context.Context, operation string, do func(ctx context.Context, requestID string) error) error {
+	return q.send(ctx, operation, clusterops.Change(func(ctx context.Context, _ *admin.Client, id string) error { return do(ctx, id) }))
+}
+
+// send sends a request within adminTimeout, and names the operation in its error.
+func (q adminClient) send(ctx context.Context, operation string, request clusterops.Request) error {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	if err := do(ctx, rand.Text()); err != nil {
+	if err := request(ctx, q.Client); err != nil {
 		return fmt.Errorf("%s: %w", operation, err)
 	}
 	return nil
 }
 
 // clusterStatus returns the cluster's status within adminTimeout.
-func (q adminClient) clusterStatus(ctx context.Context) (admin.ClusterStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
-	defer cancel()
-	st, err := q.ClusterStatus(ctx)
-	if err != nil {
-		return st, fmt.Errorf("get the cluster status: %w", err)
-	}
-	return st, nil
+func (q adminClient) clusterStatus(ctx context.Context) (st admin.ClusterStatus, err error) {
+	err = q.send(ctx, "get the cluster status", clusterops.Refresh(&st))
+	return st, err
 }
 
 // printResult prints value as JSON or YAML, or text for the table format.
@@ -85,7 +85,11 @@ type progressFunc func(admin.ClusterStatus) (line string, done bool)
 
 // awaitClusterOperation is awaitOperation for an operation whose progress is in the cluster status.
 func (a *app) awaitClusterOperation(ctx context.Context, q adminClient, w *clusterWait, operation string, progress progressFunc) (admin.ClusterStatus, error) {
-	return awaitOperation(ctx, a, w, operation, q.ClusterStatus, progress)
+	var st admin.ClusterStatus
+	return awaitOperation(ctx, a, w, operation, func(ctx context.Context) (admin.ClusterStatus, error) {
+		err := clusterops.Refresh(&st)(ctx, q.Client)
+		return st, err
+	}, progress)
 }
 
 // awaitOperation polls until an operation is complete or --timeout expires. It prints each change of progress to
@@ -183,24 +187,6 @@ func (a *app) brokerNames(cmd *cobra.Command) []string {
 		return err
 	})
 	return names
-}
-
-func findBroker(st *admin.ClusterStatus, node string) *admin.ClusterBroker {
-	for i := range st.Brokers {
-		if st.Brokers[i].Node == node {
-			return &st.Brokers[i]
-		}
-	}
-	return nil
-}
-
-func findGroup(st *admin.ClusterStatus, id uint32) *admin.ClusterGroup {
-	for i := range st.Groups {
-		if st.Groups[i].Group == id {
-			return &st.Groups[i]
-		}
-	}
-	return nil
 }
 
 func parseGroup(text string) (uint32, error) {

@@ -266,3 +266,14 @@ func TestTimedOutWaitQuotesTheLatestProgress(t *testing.T) {
 		wantContains(t, fmt.Sprint(err), "(6 shards left)")
 	})
 }
+
+func TestMoveProgressOmitsOnlyTheRepeatedLag(t *testing.T) {
+	const lag = "group 1: d is catching up, 70 entries behind"
+	for up, want := range map[bool]string{true: lag, false: lag + "; the next step"} {
+		st := clusterStatus(member("d", false, 70))
+		st.Groups[0].Members[0].Up, st.Groups[0].Next = up, "the next step"
+		if got, _ := moveProgress(1, "c", "d")(st); got != want {
+			t.Errorf("progress of a learner with up=%t: got %q, want %q", up, got, want)
+		}
+	}
+}

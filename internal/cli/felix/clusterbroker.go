@@ -3,13 +3,11 @@ package felix
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/cli/steering"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -36,25 +34,17 @@ Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix clu
 			if err := a.confirmDrain(ctx, q, node, *yes); err != nil {
 				return err
 			}
-			if err := a.changeCluster(ctx, "drain "+node, func(ctx context.Context, id string) error { return q.DrainBroker(ctx, node, id) }); err != nil {
+			if err := q.send(ctx, "drain "+node, clusterops.Drain(node)); err != nil {
 				return err
-			}
-			if wait.noWait && output.value != "table" {
-				return printAs(a.env.Stdout, output.value, map[string]any{"node": node, "draining": true}, nil)
 			}
 			if wait.noWait {
-				_, err := fmt.Fprintf(a.env.Stdout, "draining %s\n", node)
-				return err
+				return a.printResult(output.value, map[string]any{"node": node, "draining": true}, "draining "+node)
 			}
 			st, err := a.awaitClusterOperation(ctx, q, wait, "drain "+node, drainProgress(node))
 			if err != nil {
 				return err
 			}
-			if output.value != "table" {
-				return printAs(a.env.Stdout, output.value, findBroker(&st, node), nil)
-			}
-			_, err = fmt.Fprintf(a.env.Stdout, "drained %s\n", node)
-			return err
+			return a.printResult(output.value, clusterops.FindBroker(&st, node), "drained "+node)
 		})
 	}
 	return cmd
@@ -66,19 +56,18 @@ func (a *app) confirmDrain(ctx context.Context, q adminClient, node string, yes 
 	if err != nil {
 		return fmt.Errorf("drain %s: %w", node, err)
 	}
-	if warning := steering.ReplicationWarning(&st, node); warning != "" {
-		fmt.Fprintln(a.env.Stderr, warning)
-	}
-	warning := steering.DrainWarning(findBroker(&st, node))
-	if warning == "" {
+	clusterops.Warn(a.env.Stderr, clusterops.ReplicationWarning(&st, node))
+	discards := clusterops.Warn(a.env.Stderr, clusterops.DrainWarning(clusterops.FindBroker(&st, node)))
+	if !discards || yes || !term.IsTerminal(a.env.Stdin) {
 		return nil
 	}
-	fmt.Fprintln(a.env.Stderr, warning)
-	if yes || !term.IsTerminal(a.env.Stdin) {
-		return nil
-	}
+	return a.confirm(ctx)
+}
+
+// confirm asks whether to continue, and returns an error unless the user agrees.
+func (a *app) confirm(ctx context.Context) error {
 	answer, err := a.prompt(ctx, "Continue? [y/N] ")
-	if err == nil && !steering.IsYes(answer) {
+	if err == nil && !clusterops.IsYes(answer) {
 		return usagef("not confirmed; nothing was changed")
 	}
 	return err
@@ -87,59 +76,12 @@ func (a *app) confirmDrain(ctx context.Context, q adminClient, node string, yes 
 // drainProgress reports the replicas, leaderships and shards that remain on a broker.
 func drainProgress(node string) progressFunc {
 	return func(st admin.ClusterStatus) (string, bool) {
-		b := findBroker(&st, node)
-		if b == nil {
-			return "", true // the broker was removed during the drain
+		line, omitted, done := clusterops.DrainProgress(&st, node)
+		if omitted > 0 {
+			line += fmt.Sprintf("; and %d more", omitted)
 		}
-		if !b.Holds() {
-			return "", true
-		}
-		line := fmt.Sprintf("%s still has %s", node, assignmentsText(b))
-		waits := slices.Clone(b.DrainBlocked)
-		for i := range st.Groups {
-			if g := &st.Groups[i]; g.Next != "" && hasMember(g, node) {
-				waits = append(waits, fmt.Sprintf("group %d: %s", g.Group, g.Next))
-			}
-		}
-		for _, m := range st.Moves {
-			if m.From == node && m.Problem != "" {
-				waits = append(waits, steering.Shard(m.Name, m.Shard)+": "+m.Problem)
-			}
-		}
-		const maxShown = 3
-		if len(waits) > maxShown {
-			waits = append(waits[:maxShown], fmt.Sprintf("and %d more", len(waits)-maxShown))
-		}
-		if len(waits) > 0 {
-			line += "; " + strings.Join(waits, "; ")
-		}
-		return line, false
+		return line, done
 	}
-}
-
-func hasMember(g *admin.ClusterGroup, node string) bool {
-	for _, m := range g.Members {
-		if m.Node == node {
-			return true
-		}
-	}
-	return false
-}
-
-func assignmentsText(b *admin.ClusterBroker) string {
-	var parts []string
-	for _, c := range []struct {
-		n    int
-		what string
-	}{{b.Replicas, "replica"}, {b.Leads, "leadership"}, {b.Shards, "shard"}} {
-		if c.n > 0 {
-			parts = append(parts, term.Plural(c.n, c.what))
-		}
-	}
-	if b.Voter {
-		parts = append(parts, "a vote in the metadata group")
-	}
-	return strings.Join(parts, ", ")
 }
 
 func (a *app) clusterUndrain() *cobra.Command {
@@ -157,11 +99,11 @@ func (a *app) clusterUndrain() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("undrain %s: %w", node, err)
 			}
-			if err := a.changeCluster(ctx, "undrain "+node, func(ctx context.Context, id string) error { return q.UndrainBroker(ctx, node, id) }); err != nil {
+			if err := q.send(ctx, "undrain "+node, clusterops.Undrain(node)); err != nil {
 				return err
 			}
 			text := "undrained " + node
-			if b := findBroker(&before, node); b != nil && !b.Draining && !b.Cordoned {
+			if b := clusterops.FindBroker(&before, node); b != nil && !b.Draining && !b.Cordoned {
 				text = node + " was not draining"
 			}
 			_, err = fmt.Fprintln(a.env.Stdout, text)
@@ -189,7 +131,7 @@ use --force to discard their records.`,
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		node := args[0]
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
-			if err := a.changeCluster(ctx, "remove "+node, func(ctx context.Context, id string) error { return q.RemoveBroker(ctx, node, *force, id) }); err != nil {
+			if err := q.change(ctx, "remove "+node, func(ctx context.Context, id string) error { return q.RemoveBroker(ctx, node, *force, id) }); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(a.env.Stdout, "removed %s\n", node)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/usertext"
 )
 
@@ -30,43 +31,29 @@ the permission tenant.manage:cluster, also for a standalone broker. The token of
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			var v admin.FormatVersions
-			err := a.changeCluster(ctx, "finalize", func(ctx context.Context, _ string) (err error) {
-				v, err = q.FormatVersions(ctx)
+			err := q.send(ctx, "finalize", func(ctx context.Context, c *admin.Client) (err error) {
+				v, err = c.FormatVersions(ctx)
 				return err
 			})
 			changes := v.Changes
 			// A token that may not read the versions gets the error that names the permission to finalize.
 			if !*dryRun && (err == nil || errors.Is(err, &admin.Error{Code: admin.CodeForbidden})) {
-				err = a.changeCluster(ctx, "finalize", func(ctx context.Context, id string) (err error) {
-					v, err = q.Finalize(ctx, id)
-					return err
-				})
+				err = q.send(ctx, "finalize", clusterops.Finalize(&v))
 			}
-			if isFinalizeBlocked(err) {
+			if errors.As(err, new(clusterops.BlockedError)) {
 				return err
 			}
-			for _, change := range changes {
-				_, _ = fmt.Fprintln(a.env.Stderr, "after finalizing:", usertext.Escape(change))
-			}
+			clusterops.PrintChanges(a.env.Stderr, changes)
 			switch {
 			case errors.Is(err, &admin.Error{Code: admin.CodeNotFound}):
 				return fmt.Errorf("%w; connect to a broker that is upgraded to a release with finalization", err)
 			case err != nil:
 				return err
-			case output.value != "table":
-				return printAs(a.env.Stdout, output.value, v, nil)
 			}
-			_, err = fmt.Fprintln(a.env.Stdout, describeFormat(v))
-			return err
+			return a.printResult(output.value, v, describeFormat(v))
 		})
 	}
 	return cmd
-}
-
-// isFinalizeBlocked reports whether outdated or unreachable brokers prevented finalizing.
-func isFinalizeBlocked(err error) bool {
-	e, ok := errors.AsType[*admin.Error](err)
-	return ok && strings.Contains(e.Message, "upgrade, start or remove these brokers first")
 }
 
 func describeFormat(v admin.FormatVersions) string {

@@ -11,12 +11,12 @@ import (
 )
 
 func TestBlockedFinalizePrintsOnlyItsError(t *testing.T) {
-	const message = "cannot finalize format version 8: broker b is unreachable; upgrade, start or remove these brokers first"
+	const message = "cannot finalize format version 8: broker b is unreachable; start it"
 	f := &fakeAdmin{Server: httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var body any = admin.FormatVersions{Changes: []string{"a change"}}
+		var body any = admin.FormatVersions{Changes: []string{"a change"}, Blockers: []string{"broker b is unreachable"}}
 		if r.Method == http.MethodPost {
 			w.WriteHeader(http.StatusConflict)
-			body = &admin.Error{Code: "busy", Retry: admin.RetryAfter, Message: message}
+			body = &admin.Error{Code: admin.CodeRefused, Retry: admin.RetryAfter, Message: message}
 		}
 		_ = json.NewEncoder(w).Encode(body) // a failure shows in the command's output
 	}))}
@@ -26,4 +26,11 @@ func TestBlockedFinalizePrintsOnlyItsError(t *testing.T) {
 	}
 	_, got := f.run(t, 0, "cluster", "finalize", "--dry-run")
 	wantContains(t, got, "after finalizing: a change")
+}
+
+func TestFinalizeWithoutBlockersSuggestsARetry(t *testing.T) {
+	f := newFakeAdmin(t, healthyCluster())
+	f.changeErr = &admin.Error{Code: admin.CodeRefused, Retry: admin.RetryAfter, Message: "busy"}
+	_, got := f.run(t, 1, "cluster", "finalize")
+	wantContains(t, got, "busy; try again later")
 }

@@ -3,12 +3,13 @@ package felix
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/cli/steering"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -40,7 +41,7 @@ group's replica in the opposite direction.`,
 		}
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			operation := fmt.Sprintf("move group %d from %s to %s", id, *from, *to)
-			err := a.changeCluster(ctx, operation, func(ctx context.Context, request string) error { return q.MoveReplica(ctx, id, *from, *to, request) })
+			err := q.change(ctx, operation, func(ctx context.Context, request string) error { return q.MoveReplica(ctx, id, *from, *to, request) })
 			if err != nil {
 				return err
 			}
@@ -60,7 +61,7 @@ group's replica in the opposite direction.`,
 
 func moveProgress(id uint32, from, to string) progressFunc {
 	return func(st admin.ClusterStatus) (string, bool) {
-		g := findGroup(&st, id)
+		g := clusterops.FindGroup(&st, id)
 		if g == nil {
 			return fmt.Sprintf("group %d not found", id), false
 		}
@@ -76,11 +77,12 @@ func moveProgress(id uint32, from, to string) progressFunc {
 				line = fmt.Sprintf("group %d: %s is catching up, %d entries behind", id, to, m.Lag)
 			}
 		}
-		// Omit the broker's own catch-up message, which would repeat the lag.
-		if g.Next != "" && !strings.Contains(g.Next, "catches up") && !strings.Contains(g.Next, "catching up") {
+		// While a learner catches up, the group's next step only repeats its lag.
+		catchingUp := slices.ContainsFunc(g.Members, func(m admin.ClusterMember) bool { return !m.Voter && m.Up && !m.CaughtUp })
+		if g.Next != "" && !catchingUp {
 			line += "; " + g.Next
 		}
-		return line, promoted && !hasMember(g, from)
+		return line, promoted && !clusterops.HasMember(g, from)
 	}
 }
 
@@ -115,22 +117,19 @@ Without BROKER, the group returns to its preferred leader and its pin does not c
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			operation := fmt.Sprintf("transfer group %d to %s", id, target)
 			pin, pinned := to != "" && !*noPin, false
-			err := a.changeCluster(ctx, operation, func(ctx context.Context, request string) (err error) {
-				if !pin {
-					return q.TransferLeader(ctx, id, to, request)
-				}
-				pinned, err = steering.TransferAndPin(ctx, q.Client, id, to)
-				return err
-			})
-			switch {
+			request := clusterops.Transfer(id, to)
+			if pin {
+				request = clusterops.TransferAndPin(id, to, &pinned)
+			}
+			switch err := q.send(ctx, operation, request); {
 			case err != nil:
 				return err
 			case pinned:
 				fmt.Fprintf(a.env.Stderr, "the leader is pinned until you run 'felix cluster unpin %d'\n", id)
 			case pin:
-				fmt.Fprintln(a.env.Stderr, steering.Temporary)
+				fmt.Fprintln(a.env.Stderr, clusterops.Temporary)
 			}
-			result := steering.Pin{Group: id, Node: to}.Fields()
+			result := clusterops.Pin{Group: id, Node: to}.Fields()
 			result["pinned"] = pinned
 			return a.printResult(output.value, result, fmt.Sprintf("group %d is led by %s", id, target))
 		})
@@ -150,7 +149,7 @@ leaders automatically, at a slower pace.`,
 	wait := newClusterWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
-			if err := a.changeCluster(ctx, "balance", q.BalanceLeaders); err != nil {
+			if err := q.change(ctx, "balance", q.BalanceLeaders); err != nil {
 				return err
 			}
 			if wait.noWait {
@@ -186,14 +185,8 @@ func balanceProgress(st admin.ClusterStatus) (string, bool) {
 // preferredLeader returns the first of a group's target brokers that can lead it now, or else its current leader.
 func preferredLeader(st *admin.ClusterStatus, g *admin.ClusterGroup) string {
 	for _, node := range g.Target {
-		b := findBroker(st, node)
-		if b == nil || b.Draining {
-			continue
-		}
-		for _, m := range g.Members {
-			if m.Node == node && m.Voter && m.Up && m.CaughtUp && m.State == "" {
-				return node
-			}
+		if b := clusterops.FindBroker(st, node); b != nil && !b.Draining && clusterops.CanLead(g, node) {
+			return node
 		}
 	}
 	return g.Leader

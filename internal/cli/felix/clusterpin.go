@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/cli/steering"
+	"felix.dev/felix/internal/cli/clusterops"
 )
 
 func (a *app) clusterMoveShard() *cobra.Command {
@@ -41,10 +41,7 @@ A Quorum shard moves with its group; see 'felix cluster move' and 'felix cluster
 			}
 			pin.Node = *to
 			operation := fmt.Sprintf("move %s to %s", pin, *to)
-			err = a.changeCluster(ctx, operation, func(ctx context.Context, id string) error {
-				return q.PinShard(ctx, pin.Stream, pin.Shard, admin.PinRequest{RequestID: id, To: *to, DropRecords: *drop})
-			})
-			if err != nil {
+			if err := q.send(ctx, operation, pin.Move(*drop)); err != nil {
 				return err
 			}
 			if wait.noWait {
@@ -52,7 +49,7 @@ A Quorum shard moves with its group; see 'felix cluster move' and 'felix cluster
 			}
 			var outcome error
 			_, err = a.awaitClusterOperation(ctx, q, wait, operation, func(st admin.ClusterStatus) (line string, done bool) {
-				line, done, outcome = steering.MoveProgress(&st, pin)
+				line, done, outcome = clusterops.MoveProgress(&st, pin)
 				return line, done
 			})
 			if err = cmp.Or(err, outcome); err != nil {
@@ -80,7 +77,7 @@ Pinning a shard cancels its move, if one is in progress. 'felix cluster status' 
 			if err != nil {
 				return err
 			}
-			if err := a.changeCluster(ctx, "pin "+pin.String(), func(ctx context.Context, _ string) error { return pin.Set(ctx, q.Client) }); err != nil {
+			if err := q.send(ctx, "pin "+pin.String(), pin.Set()); err != nil {
 				return err
 			}
 			return a.printResult(output.value, pin.Fields(), "pinned "+pin.String())
@@ -108,11 +105,11 @@ func (a *app) clusterUnpin() *cobra.Command {
 				return err
 			}
 			for _, pin := range pins {
-				if err := a.changeCluster(ctx, "unpin "+pin.String(), func(ctx context.Context, _ string) error { return pin.Remove(ctx, q.Client) }); err != nil {
+				if err := q.send(ctx, "unpin "+pin.String(), pin.Remove()); err != nil {
 					return err
 				}
 			}
-			fields, text := steering.Unpinned(&before, pins)
+			fields, text := clusterops.Unpinned(&before, pins)
 			return a.printResult(output.value, fields, text)
 		})
 	}
@@ -124,37 +121,37 @@ func cacheFlag(cmd *cobra.Command) *bool {
 }
 
 // selectPins returns the cluster's status and the pin that the arguments name, or all pins if there are no arguments.
-func (q adminClient) selectPins(ctx context.Context, args []string, cache bool) (st admin.ClusterStatus, _ []steering.Pin, err error) {
+func (q adminClient) selectPins(ctx context.Context, args []string, cache bool) (st admin.ClusterStatus, _ []clusterops.Pin, err error) {
 	if len(args) == 0 {
 		st, err = q.clusterStatus(ctx)
-		return st, steering.Pins(&st), err
+		return st, clusterops.Pins(&st), err
 	}
 	pin, err := q.parsePin(args, cache)
 	if err == nil {
 		st, err = q.clusterStatus(ctx)
 	}
-	return st, []steering.Pin{pin}, err
+	return st, []clusterops.Pin{pin}, err
 }
 
 // parsePin parses the arguments GROUP or STREAM SHARD.
-func (q adminClient) parsePin(args []string, cache bool) (steering.Pin, error) {
+func (q adminClient) parsePin(args []string, cache bool) (clusterops.Pin, error) {
 	if len(args) == 1 {
 		group, err := strconv.ParseUint(args[0], 10, 32)
 		if err != nil || cache {
-			return steering.Pin{}, usagef("%q: expected a group number, or a stream and a shard number", args[0])
+			return clusterops.Pin{}, usagef("%q: expected a group number, or a stream and a shard number", args[0])
 		}
-		return steering.Pin{Group: uint32(group)}, nil
+		return clusterops.Pin{Group: uint32(group)}, nil
 	}
 	name, err := q.parseStreamName(args[0])
 	if err != nil {
-		return steering.Pin{}, err
+		return clusterops.Pin{}, err
 	}
 	shard, err := strconv.ParseUint(args[1], 10, 32)
 	if err != nil {
-		return steering.Pin{}, usagef("shard %q: expected a number", args[1])
+		return clusterops.Pin{}, usagef("shard %q: expected a number", args[1])
 	}
 	if cache {
 		name = admin.CacheName{Tenant: name.Tenant, Namespace: name.Namespace, Cache: name.Stream}.EntryName()
 	}
-	return steering.Pin{Stream: name, Shard: uint32(shard)}, nil
+	return clusterops.Pin{Stream: name, Shard: uint32(shard)}, nil
 }

@@ -28,7 +28,7 @@ after a removal. This frees the space and clears the alerts. The data may be the
 			return usagef("quarantined data may be the only copy of some records; pass --yes to delete it")
 		}
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
-			err := a.changeCluster(ctx, "delete quarantine", func(ctx context.Context, id string) error { return q.DeleteQuarantined(ctx, args[0], id) })
+			err := q.change(ctx, "delete quarantine", func(ctx context.Context, id string) error { return q.DeleteQuarantined(ctx, args[0], id) })
 			if err == nil {
 				_, err = fmt.Fprintf(a.env.Stdout, "deleted the quarantined replicas of %s\n", args[0])
 			}

@@ -7,11 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/cli/steering"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/term"
 )
-
-var rebalanceText = steering.Text{Bytes: term.Bytes[uint64]}
 
 func (a *app) clusterRebalance() *cobra.Command {
 	cmd := &cobra.Command{
@@ -32,79 +30,63 @@ rebalancing for an hour.`,
 		Args: checkArgs(cobra.NoArgs),
 	}
 	a.addConnectionFlags(cmd)
-	f := cmd.Flags()
-	dryRun := f.Bool("dry-run", false, "show the moves that a rebalance would make, and change nothing")
-	status := f.Bool("status", false, "show the moves that are running or scheduled, and change nothing")
-	cancel := f.Bool("cancel", false, "cancel the running rebalance, whether requested or automatic")
+	var r clusterops.Rebalance
+	r.AddFlags(cmd.Flags())
 	auto := enumFlag{allowed: []string{"on", "off"}}
 	auto.register(cmd, "auto", "", "turn automatic rebalancing on or off")
 	wait, output := newClusterWait(cmd), outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if countTrue(*dryRun, *status, *cancel, auto.value != "") > 1 {
-			return usagef("use only one of --dry-run, --status, --cancel and --auto")
+		r.Auto = auto.value
+		if err := r.Validate(); err != nil {
+			return &usageError{err}
 		}
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			switch {
-			case *dryRun, *status:
-				ctx, cancel := context.WithTimeout(ctx, adminTimeout)
-				defer cancel()
-				plan, err := q.Rebalance(ctx, *dryRun)
-				if err != nil {
-					return fmt.Errorf("plan a rebalance: %w", err)
+			case r.DryRun, r.Status:
+				var plan admin.Rebalance
+				if err := q.send(ctx, "plan a rebalance", r.Plan(&plan)); err != nil {
+					return err
 				}
 				return a.showRebalance(&plan, output.value)
-			case *cancel:
-				planCtx, cancel := context.WithTimeout(ctx, adminTimeout)
-				defer cancel()
-				return a.changeRebalancing(ctx, q, "cancel the rebalance", output.value, steering.CancelNote(planCtx, q.Client), q.CancelRebalance)
-			case auto.value != "":
-				return a.changeRebalancing(ctx, q, "turn automatic rebalancing "+auto.value, output.value, "", func(ctx context.Context, id string) error {
-					return q.SetCluster(ctx, admin.ClusterChange{AutoRebalance: new(auto.value == "on")}, id)
-				})
+			case r.Cancel:
+				return a.changeRebalancing(ctx, q, &r, "cancel the rebalance", output.value)
+			case r.Auto != "":
+				return a.changeRebalancing(ctx, q, &r, "turn automatic rebalancing "+r.Auto, output.value)
 			case wait.noWait:
-				return a.changeRebalancing(ctx, q, "rebalance", output.value, "", q.StartRebalance)
+				return a.changeRebalancing(ctx, q, &r, "rebalance", output.value)
 			}
-			return a.rebalance(ctx, q, wait, output.value)
+			return a.rebalance(ctx, q, &r, wait, output.value)
 		})
 	}
 	return cmd
 }
 
-func countTrue(values ...bool) (n int) {
-	for _, v := range values {
-		if v {
-			n++
-		}
-	}
-	return n
-}
-
-// changeRebalancing makes a change and prints the resulting state of rebalancing. In text, the note precedes it.
-func (a *app) changeRebalancing(ctx context.Context, q adminClient, operation, format, note string, change func(context.Context, string) error) error {
-	if err := a.changeCluster(ctx, operation, change); err != nil {
+// changeRebalancing makes a change and prints the resulting state of rebalancing.
+func (a *app) changeRebalancing(ctx context.Context, q adminClient, r *clusterops.Rebalance, operation, format string) error {
+	if err := q.send(ctx, operation, r.Request()); err != nil {
 		return err
 	}
 	st, err := q.clusterStatus(ctx)
 	if err != nil || st.Rebalancing == nil {
 		return err
 	}
-	return a.printResult(format, st.Rebalancing, note+steering.State(st.Rebalancing))
+	return a.printResult(format, st.Rebalancing, r.Note+clusterops.State(st.Rebalancing))
 }
 
-func (a *app) rebalance(ctx context.Context, q adminClient, w *clusterWait, format string) error {
-	if err := a.changeCluster(ctx, "rebalance", q.StartRebalance); err != nil {
+func (a *app) rebalance(ctx context.Context, q adminClient, r *clusterops.Rebalance, w *clusterWait, format string) error {
+	if err := q.send(ctx, "rebalance", r.Request()); err != nil {
 		return err
 	}
 	plan, err := awaitOperation(ctx, a, w, "rebalance",
 		func(ctx context.Context) (admin.Rebalance, error) { return q.Rebalance(ctx, false) },
-		func(r admin.Rebalance) (string, bool) { return rebalanceText.Progress(&r) })
+		func(r admin.Rebalance) (string, bool) { return clusterops.RebalanceProgress(&r) })
 	if err != nil {
 		return err
 	}
 	if err := a.showRebalance(&plan, format); err != nil {
 		return err
 	}
-	return steering.Outcome(&plan)
+	return clusterops.Outcome(&plan)
 }
 
 func (a *app) showRebalance(r *admin.Rebalance, format string) error {
@@ -113,15 +95,15 @@ func (a *app) showRebalance(r *admin.Rebalance, format string) error {
 		return printAs(w, format, r, nil)
 	}
 	if len(r.Moves) > 0 {
-		columns := steering.MoveColumns()
+		columns := clusterops.MoveColumns()
 		columns[len(columns)-1] = "?" + columns[len(columns)-1]
 		t := term.NewTable(columns...)
 		for i := range r.Moves {
-			t.Row(rebalanceText.MoveRow(&r.Moves[i])...)
+			t.Row(clusterops.MoveRow(&r.Moves[i])...)
 		}
 		fmt.Fprintln(w, t)
 	}
-	for _, line := range rebalanceText.Summary(r) {
+	for _, line := range clusterops.Summary(r) {
 		fmt.Fprintln(w, line)
 	}
 	return nil
@@ -145,12 +127,10 @@ New shards go to the least loaded groups. Existing shards stay in their groups. 
 			return usagef("--total is required")
 		}
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
-			err := a.changeCluster(ctx, "add groups", func(ctx context.Context, id string) error {
-				return q.SetCluster(ctx, admin.ClusterChange{Groups: *total}, id)
-			})
+			err := q.send(ctx, "add groups", clusterops.AddGroups(*total))
 			if err == nil && !wait.noWait {
 				_, err = a.awaitClusterOperation(ctx, q, wait, "add groups", func(st admin.ClusterStatus) (string, bool) {
-					return steering.GroupsProgress(&st, *total)
+					return clusterops.GroupsProgress(&st, *total)
 				})
 			}
 			if err != nil {

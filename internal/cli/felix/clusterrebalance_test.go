@@ -111,3 +111,11 @@ func TestDrainWarnsOfMemoryShardsAndBlockedMoves(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", errs, want)
 	}
 }
+
+func TestShardMoveIgnoresAStatusFromBeforeItsStart(t *testing.T) {
+	moving, stale, moved := clusterWithPins(), healthyCluster(), clusterWithPins()
+	moving.Moves = []admin.ClusterMove{{Name: ordersName, Shard: 2, From: "a", To: "b"}}
+	moving.Index, stale.Index, moved.Index = 2, 1, 3
+	out, _ := newFakeAdmin(t, moving, stale, moved).run(t, 0, "cluster", "move-shard", "orders", "2", "--to", "b")
+	wantContains(t, out, "is on b and pinned there")
+}

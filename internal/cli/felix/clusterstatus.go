@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/cli/steering"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/term"
 	"felix.dev/felix/internal/text/usertext"
 )
@@ -64,12 +64,12 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 		fmt.Fprintln(w, describeFormat(*st.Format))
 	}
 	if st.Rebalancing != nil {
-		fmt.Fprintln(w, steering.State(st.Rebalancing))
+		fmt.Fprintln(w, clusterops.State(st.Rebalancing))
 	}
 	for _, name := range st.LostStreams {
 		fmt.Fprintln(w, style.Bad("stream "+usertext.Escape(name)+" lost shards with a broker's volume; delete it, then recreate or restore it"))
 	}
-	for _, line := range steering.MemoryWarnings(st, "felix cluster") {
+	for _, line := range clusterops.MemoryWarnings(st, "felix cluster") {
 		fmt.Fprintln(w, style.Bad(line))
 	}
 	for i := range st.Brokers {
@@ -90,7 +90,7 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	if len(st.Moves) > 0 {
 		tables = append(tables, moveTable(st, style))
 	}
-	if pins := steering.Pins(st); len(pins) > 0 {
+	if pins := clusterops.Pins(st); len(pins) > 0 {
 		tables = append(tables, pinTable(pins))
 	}
 	if len(st.Diverged) > 0 {
@@ -209,7 +209,7 @@ func usageTable(st *admin.ClusterStatus) *term.Table {
 	return t
 }
 
-func pinTable(pins []steering.Pin) *term.Table {
+func pinTable(pins []clusterops.Pin) *term.Table {
 	t := term.NewTable("PINNED", "TO")
 	for _, p := range pins {
 		t.Row(p.String(), p.Node)

@@ -20,6 +20,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/cli/bench"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/cli/settings"
 	"felix.dev/felix/internal/text/usertext"
 	"felix.dev/felix/internal/transport"
@@ -233,7 +234,7 @@ func remedy(err error) string {
 		return ""
 	case errors.As(err, new(stoppedWaitingError)):
 		return "follow it with 'felix cluster status'"
-	case isFinalizeBlocked(err): // the message has the remedy
+	case errors.As(err, new(clusterops.BlockedError)): // the message has the remedy
 		return ""
 	case isPending(err):
 		return "follow it with 'felix stream describe'"

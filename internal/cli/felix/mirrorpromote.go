@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/cli/steering"
 	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/text/usertext"
@@ -188,9 +187,5 @@ func (a *app) confirmPlans(ctx context.Context, names []admin.Name, plans []mirr
 	if fmt.Fprintln(a.env.Stderr, preview.String()+warning); yes {
 		return nil
 	}
-	answer, err := a.prompt(ctx, "Continue? [y/N] ")
-	if err == nil && !steering.IsYes(answer) {
-		return usagef("not confirmed; nothing was changed")
-	}
-	return err
+	return a.confirm(ctx)
 }

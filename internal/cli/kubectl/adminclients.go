@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/cli/kubectl/kube"
 )
 
@@ -88,7 +89,7 @@ var errNoPods = errors.New("no broker pod is running")
 
 // tryEach calls one broker after another until a call succeeds or fails with an error that is not worth retrying. A
 // missing permission ends the attempts, because every pod requires the same permission.
-func (q *adminClients) tryEach(ctx context.Context, call func(context.Context, *admin.Client) error) error {
+func (q *adminClients) tryEach(ctx context.Context, call clusterops.Request) error {
 	err := errNoPods
 	for _, pod := range q.pods {
 		var retry bool
@@ -100,7 +101,7 @@ func (q *adminClients) tryEach(ctx context.Context, call func(context.Context, *
 }
 
 // callPod calls the broker in one pod, and reports whether a failed call is worth retrying on another broker.
-func (q *adminClients) callPod(ctx context.Context, pod string, call func(context.Context, *admin.Client) error) (retry bool, err error) {
+func (q *adminClients) callPod(ctx context.Context, pod string, call clusterops.Request) (retry bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	err = call(ctx, q.clientFor(pod))

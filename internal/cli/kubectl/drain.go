@@ -10,9 +10,9 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/cli/kubectl/decide"
 	"felix.dev/felix/internal/cli/kubectl/kube"
-	"felix.dev/felix/internal/cli/steering"
 )
 
 // pauseTimeout is how long drain --pause waits for the operator to observe the pause before it fails without draining.
@@ -97,7 +97,7 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 }
 
 func (a *app) undrain(ctx context.Context, v *clusterView, m *admin.ClusterBroker) error {
-	err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error { return c.UndrainBroker(ctx, m.Node, "") })
+	err := v.clients.tryEach(ctx, clusterops.Undrain(m.Node))
 	if err != nil {
 		return err
 	}
@@ -117,9 +117,7 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 	if err != nil {
 		return err
 	}
-	if warning := steering.ReplicationWarning(v.cluster, m.Node); warning != "" {
-		fmt.Fprintln(a.env.Stderr, warning)
-	}
+	clusterops.Warn(a.env.Stderr, clusterops.ReplicationWarning(v.cluster, m.Node))
 	if err := a.confirmDrain(ctx, m, yes); err != nil {
 		return err
 	}
@@ -128,7 +126,7 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 			return err
 		}
 	}
-	if err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error { return c.DrainBroker(ctx, m.Node, "") }); err != nil {
+	if err := v.clients.tryEach(ctx, clusterops.Drain(m.Node)); err != nil {
 		if ctx.Err() != nil {
 			return partialErrorf(err, "the drain may continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
 		}
@@ -147,7 +145,7 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 			// Keep polling, because the brokers may be only briefly unreachable.
 			return oneLine(err), false, nil
 		}
-		progress, done := decide.Drained(c, m.Node)
+		progress, _, done := clusterops.DrainProgress(c, m.Node)
 		return progress, done, nil
 	})
 	if err != nil {
@@ -159,17 +157,12 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 
 // confirmDrain warns if a drain discards records. On a terminal, it then asks for confirmation unless yes is set.
 func (a *app) confirmDrain(ctx context.Context, m *admin.ClusterBroker, yes bool) error {
-	warning := steering.DrainWarning(m)
-	if warning == "" {
-		return nil
-	}
-	fmt.Fprintln(a.env.Stderr, warning)
-	if yes || !isTerminal(a.env.Stdin) {
+	if discards := clusterops.Warn(a.env.Stderr, clusterops.DrainWarning(m)); !discards || yes || !isTerminal(a.env.Stdin) {
 		return nil
 	}
 	fmt.Fprint(a.env.Stderr, "Continue? [y/N] ")
 	answer, err := a.readLine(ctx)
-	if err == nil && !steering.IsYes(answer) {
+	if err == nil && !clusterops.IsYes(answer) {
 		return errors.New("not confirmed, nothing was changed")
 	}
 	return err

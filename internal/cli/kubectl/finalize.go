@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/cli/kubectl/decide"
-	"felix.dev/felix/internal/text/usertext"
 )
 
 func (a *app) finalizeCommand() *cobra.Command {
@@ -33,14 +33,9 @@ By default the operator finalizes 24 hours after a healthy rollout; see spec.upd
 			if err := decide.Finalize(v.broker, v.cluster); err != nil {
 				return err
 			}
-			for _, change := range v.cluster.Format.Changes {
-				_, _ = fmt.Fprintln(a.env.Stderr, "after finalizing:", usertext.Escape(change))
-			}
+			clusterops.PrintChanges(a.env.Stderr, v.cluster.Format.Changes)
 			var result admin.FormatVersions
-			err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) (err error) {
-				result, err = c.Finalize(ctx, "")
-				return err
-			})
+			err := v.clients.tryEach(ctx, clusterops.Finalize(&result))
 			if err != nil {
 				return fmt.Errorf("finalize: %w", err)
 			}

@@ -11,8 +11,8 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/cli/kubectl/decide"
-	"felix.dev/felix/internal/cli/steering"
 )
 
 const streamArgumentHelp = "STREAM is a FelixStream, a FelixCache with --cache, or a full name TENANT/NAMESPACE/NAME."
@@ -34,14 +34,14 @@ func (a *app) addPinFlags(cmd *cobra.Command) *pinOptions {
 }
 
 // withPin resolves the arguments GROUP or STREAM SHARD, and connects to the cluster that they belong to.
-func (a *app) withPin(ctx context.Context, o *pinOptions, args []string, do func(context.Context, *clusterView, steering.Pin) error) error {
+func (a *app) withPin(ctx context.Context, o *pinOptions, args []string, do func(context.Context, *clusterView, clusterops.Pin) error) error {
 	number, err := strconv.ParseUint(args[len(args)-1], 10, 32)
 	if err != nil || o.cache && len(args) == 1 {
 		return usagef("%q: expected a group number, or a stream and a shard number", strings.Join(args, " "))
 	}
-	pin, broker := steering.Pin{Group: uint32(number)}, o.broker
+	pin, broker := clusterops.Pin{Group: uint32(number)}, o.broker
 	if len(args) == 2 {
-		pin = steering.Pin{Shard: uint32(number)}
+		pin = clusterops.Pin{Shard: uint32(number)}
 		if pin.Stream, broker, err = a.resolveEntry(ctx, args[0], o.cache); err != nil {
 			return err
 		}
@@ -110,7 +110,7 @@ moving one requires --drop-records. To cancel a move, run 'kubectl felix pin STR
 		if *to == "" {
 			return usagef("--to is required")
 		}
-		return a.withPin(cmd.Context(), o, args, func(ctx context.Context, v *clusterView, pin steering.Pin) error {
+		return a.withPin(cmd.Context(), o, args, func(ctx context.Context, v *clusterView, pin clusterops.Pin) error {
 			m, err := decide.Member(v.broker, v.cluster, *to)
 			if err != nil {
 				return err
@@ -122,13 +122,9 @@ moving one requires --drop-records. To cancel a move, run 'kubectl felix pin STR
 	return cmd
 }
 
-func (a *app) moveShard(ctx context.Context, v *clusterView, pin steering.Pin, drop bool, w *waitOptions, format string) error {
-	err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error {
-		if err := c.PinShard(ctx, pin.Stream, pin.Shard, admin.PinRequest{To: pin.Node, DropRecords: drop}); err != nil {
-			return err
-		}
-		return v.fetchStatus(0)(ctx, c)
-	})
+func (a *app) moveShard(ctx context.Context, v *clusterView, pin clusterops.Pin, drop bool, w *waitOptions, format string) error {
+	var st admin.ClusterStatus
+	err := v.clients.tryEach(ctx, pin.Move(drop).Then(clusterops.Refresh(&st)))
 	if err != nil {
 		return fmt.Errorf("move %s: %w", pin, err)
 	}
@@ -136,8 +132,8 @@ func (a *app) moveShard(ctx context.Context, v *clusterView, pin steering.Pin, d
 		return a.printResult(format, pin.Fields(), fmt.Sprintf("moving %s to %s", pin, pin.Node))
 	}
 	var outcome error
-	err = a.pollBrokers(ctx, v, w, "the move", v.fetchStatus(v.cluster.Index), func() (line string, done bool) {
-		line, done, outcome = steering.MoveProgress(v.cluster, pin)
+	err = a.pollBrokers(ctx, v, w, "the move", clusterops.Refresh(&st), func() (line string, done bool) {
+		line, done, outcome = clusterops.MoveProgress(&st, pin)
 		return line, done
 	})
 	switch {
@@ -161,8 +157,8 @@ that broker is drained. Pinning a shard cancels its move, if one is in progress.
 	}
 	o := a.addPinFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.withPin(cmd.Context(), o, args, func(ctx context.Context, v *clusterView, pin steering.Pin) error {
-			if err := v.clients.tryEach(ctx, pin.Set); err != nil {
+		return a.withPin(cmd.Context(), o, args, func(ctx context.Context, v *clusterView, pin clusterops.Pin) error {
+			if err := v.clients.tryEach(ctx, pin.Set()); err != nil {
 				return fmt.Errorf("pin %s: %w", pin, err)
 			}
 			return a.printResult(*o.output, pin.Fields(), "pinned "+pin.String())
@@ -186,22 +182,22 @@ func (a *app) unpinCommand() *cobra.Command {
 			return usagef("expected GROUP, STREAM SHARD or --all")
 		case *all:
 			return a.withPlacement(cmd.Context(), o.broker, func(ctx context.Context, v *clusterView) error {
-				return a.unpin(ctx, v, *o.output, steering.Pins(v.cluster)...)
+				return a.unpin(ctx, v, *o.output, clusterops.Pins(v.cluster)...)
 			})
 		}
-		return a.withPin(cmd.Context(), o, args, func(ctx context.Context, v *clusterView, pin steering.Pin) error {
+		return a.withPin(cmd.Context(), o, args, func(ctx context.Context, v *clusterView, pin clusterops.Pin) error {
 			return a.unpin(ctx, v, *o.output, pin)
 		})
 	}
 	return cmd
 }
 
-func (a *app) unpin(ctx context.Context, v *clusterView, format string, pins ...steering.Pin) error {
+func (a *app) unpin(ctx context.Context, v *clusterView, format string, pins ...clusterops.Pin) error {
 	for _, pin := range pins {
-		if err := v.clients.tryEach(ctx, pin.Remove); err != nil {
+		if err := v.clients.tryEach(ctx, pin.Remove()); err != nil {
 			return fmt.Errorf("unpin %s: %w", pin, err)
 		}
 	}
-	fields, text := steering.Unpinned(v.cluster, pins)
+	fields, text := clusterops.Unpinned(v.cluster, pins)
 	return a.printResult(format, fields, text)
 }

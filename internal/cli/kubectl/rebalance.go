@@ -5,23 +5,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/cli/kubectl/decide"
 	"felix.dev/felix/internal/cli/kubectl/show"
-	"felix.dev/felix/internal/cli/steering"
 )
 
 type rebalanceOptions struct {
 	waitOptions
+	clusterops.Rebalance
 
-	dryRun, status, cancel bool
-	auto                   string
-	output                 *string
+	output *string
 }
 
 func (a *app) rebalanceCommand() *cobra.Command {
@@ -41,18 +39,13 @@ pauses automatic rebalancing for an hour.`,
 	}
 	o := &rebalanceOptions{output: outputFlag(cmd, "json", "yaml")}
 	f := cmd.Flags()
-	f.BoolVar(&o.dryRun, "dry-run", false, "show the moves that a rebalance would make, and change nothing")
-	f.BoolVar(&o.status, "status", false, "show the moves that are running or scheduled, and change nothing")
-	f.BoolVar(&o.cancel, "cancel", false, "cancel the running rebalance, whether requested or automatic")
-	f.StringVar(&o.auto, "auto", "", "turn automatic rebalancing on or off")
+	o.AddFlags(f)
+	f.StringVar(&o.Auto, "auto", "", "turn automatic rebalancing on or off")
 	o.addFlags(cmd, "the rebalance")
 	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		switch modes := []bool{o.dryRun, o.status, o.cancel, o.auto != ""}; {
-		case len(slices.DeleteFunc(modes, func(set bool) bool { return !set })) > 1:
-			return usagef("use only one of --dry-run, --status, --cancel and --auto")
-		case o.auto != "" && o.auto != "on" && o.auto != "off":
-			return usagef("invalid --auto %q: must be on or off", o.auto)
+		if err := o.Validate(); err != nil {
+			return usagef("%v", err)
 		}
 		return a.withPlacement(cmd.Context(), strings.Join(args, ""), func(ctx context.Context, v *clusterView) error { return a.rebalance(ctx, v, o) })
 	}
@@ -77,63 +70,39 @@ func (a *app) withPlacement(ctx context.Context, name string, do func(context.Co
 
 func (a *app) rebalance(ctx context.Context, v *clusterView, o *rebalanceOptions) error {
 	var plan admin.Rebalance
-	fetch := func(ctx context.Context, c *admin.Client) (err error) {
-		plan, err = c.Rebalance(ctx, o.dryRun)
-		return err
-	}
-	if o.dryRun || o.status {
+	fetch := o.Plan(&plan)
+	if o.DryRun || o.Status {
 		if err := v.clients.tryEach(ctx, fetch); err != nil {
 			return fmt.Errorf("plan a rebalance: %w", err)
 		}
 		return a.printRebalance(*o.output, &plan)
 	}
-	if want := v.broker.Spec.AutoRebalance; o.auto != "" && want != nil && *want != (o.auto == "on") {
+	if want := v.broker.Spec.AutoRebalance; o.Auto != "" && want != nil && *want != (o.Auto == "on") {
 		fmt.Fprintf(a.env.Stderr, "warning: the operator will revert this change, because spec.autoRebalance of FelixBroker %s is %t; change or remove that field\n", v.broker.Name, *want)
 	}
-	var state *admin.Rebalancing
-	note := ""
-	err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error {
-		if o.cancel {
-			note = steering.CancelNote(ctx, c)
-		}
-		if err := o.request(ctx, c); err != nil {
-			return err
-		}
-		st, err := c.ClusterStatus(ctx) // only this broker is certain to know of the change
-		state = cmp.Or(st.Rebalancing, v.cluster.Rebalancing)
-		return err
-	})
+	var st admin.ClusterStatus
+	err := v.clients.tryEach(ctx, o.Request().Then(clusterops.Refresh(&st)))
 	switch {
 	case err != nil:
 		return fmt.Errorf("rebalance: %w", err)
-	case o.cancel || o.auto != "" || o.noWait:
-		return a.printResult(*o.output, state, note+steering.State(state))
+	case o.Cancel || o.Auto != "" || o.noWait:
+		state := cmp.Or(st.Rebalancing, v.cluster.Rebalancing)
+		return a.printResult(*o.output, state, o.Note+clusterops.State(state))
 	}
-	err = a.pollBrokers(ctx, v, &o.waitOptions, "the rebalance", fetch, func() (string, bool) { return show.RebalanceText.Progress(&plan) })
+	err = a.pollBrokers(ctx, v, &o.waitOptions, "the rebalance", fetch, func() (string, bool) { return clusterops.RebalanceProgress(&plan) })
 	if err != nil {
 		return partialErrorf(err, "the rebalance continues in the background; to cancel it, run 'kubectl felix rebalance %s --cancel'", v.broker.Name)
 	}
 	if err := a.printRebalance(*o.output, &plan); err != nil {
 		return err
 	}
-	return steering.Outcome(&plan)
-}
-
-// request sends the change that the flags select.
-func (o *rebalanceOptions) request(ctx context.Context, c *admin.Client) error {
-	switch {
-	case o.cancel:
-		return c.CancelRebalance(ctx, "")
-	case o.auto != "":
-		return c.SetCluster(ctx, admin.ClusterChange{AutoRebalance: new(o.auto == "on")}, "")
-	}
-	return c.StartRebalance(ctx, "")
+	return clusterops.Outcome(&plan)
 }
 
 // pollBrokers calls fetch and then progress until the operation is done. It keeps polling after an error that may be
 // transient, because the operation continues while brokers are unreachable.
 func (a *app) pollBrokers(
-	ctx context.Context, v *clusterView, w *waitOptions, operation string, fetch func(context.Context, *admin.Client) error, progress func() (string, bool),
+	ctx context.Context, v *clusterView, w *waitOptions, operation string, fetch clusterops.Request, progress func() (string, bool),
 ) error {
 	return a.poll(ctx, w, operation, func(ctx context.Context) (string, bool, error) {
 		err := v.clients.tryEach(ctx, fetch)
@@ -146,22 +115,6 @@ func (a *app) pollBrokers(
 		}
 		return oneLine(err), false, nil
 	})
-}
-
-// fetchStatus returns a callback for pollBrokers that stores the cluster's status in v. It rejects a status that is
-// older than the given index of the catalog.
-func (v *clusterView) fetchStatus(index uint64) func(context.Context, *admin.Client) error {
-	return func(ctx context.Context, c *admin.Client) error {
-		st, err := c.ClusterStatus(ctx)
-		switch {
-		case err != nil:
-			return err
-		case st.Index < index:
-			return &admin.Error{Code: admin.CodeNoLeader, Retry: admin.RetryAfter, Message: "broker " + st.Asked + " has not applied the change yet"}
-		}
-		v.cluster = &st
-		return nil
-	}
 }
 
 func (a *app) printRebalance(format string, r *admin.Rebalance) error {
@@ -200,11 +153,9 @@ New shards go to the least loaded groups. Existing shards stay in their groups. 
 			return usagef("--total is required")
 		}
 		return a.withPlacement(cmd.Context(), strings.Join(args, ""), func(ctx context.Context, v *clusterView) error {
-			err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error {
-				return c.SetCluster(ctx, admin.ClusterChange{Groups: *total}, "")
-			})
+			err := v.clients.tryEach(ctx, clusterops.AddGroups(*total))
 			if err == nil && !w.noWait {
-				err = a.pollBrokers(ctx, v, w, "the start of the groups", v.fetchStatus(0), func() (string, bool) { return steering.GroupsProgress(v.cluster, *total) })
+				err = a.pollBrokers(ctx, v, w, "the start of the groups", clusterops.Refresh(v.cluster), func() (string, bool) { return clusterops.GroupsProgress(v.cluster, *total) })
 			}
 			if err != nil {
 				return fmt.Errorf("add groups: %w", err)

@@ -1,6 +1,7 @@
 package kubectl
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -88,6 +89,31 @@ func TestAutoRebalanceWarnsIfTheSpecOverridesIt(t *testing.T) {
 	for value, warns := range map[string]bool{"off": true, "on": false} {
 		if got := w.run("rebalance", "--auto", value).stderr; strings.Contains(got, "spec.autoRebalance") != warns {
 			t.Errorf("--auto %s: %q", value, got)
+		}
+	}
+}
+
+func TestRetriedChangeKeepsItsRequestID(t *testing.T) {
+	w := newTestEnv(t)
+	w.supportsRebalancing()
+	for _, command := range []string{
+		"rebalance", "rebalance --cancel", "rebalance --auto off", "add-groups --total 2", "move-shard images 1 --to felix-2",
+		"pin 1", "unpin 1", "pin images 1", "unpin images 1", "transfer-leader 0", "transfer-leader 0 --to felix-1",
+		"finalize", "drain felix-2 --pause", "drain felix-2 --undo",
+	} {
+		if command == "finalize" {
+			w.awaitsFinalization()
+		}
+		earlier := w.Brokers.RequestIDs()
+		w.Brokers.FailNextChange()
+		w.ok(strings.Fields(command)...)
+		switch ids := w.Brokers.RequestIDs()[len(earlier):]; {
+		case len(ids) != 2:
+			t.Errorf("%s: got %d attempts, want 2", command, len(ids))
+		case ids[0] == "" || ids[0] != ids[1]:
+			t.Errorf("%s: got the request IDs %q, want one ID twice", command, ids)
+		case slices.Contains(earlier, ids[0]):
+			t.Errorf("%s: got the request ID of an earlier command, want a new one", command)
 		}
 	}
 }

@@ -7,9 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/cli/kubectl/decide"
-	"felix.dev/felix/internal/cli/steering"
 )
 
 func (a *app) transferCommand() *cobra.Command {
@@ -77,15 +76,12 @@ func (a *app) transfer(ctx context.Context, v *clusterView, all []decide.Transfe
 	}
 	pinned := false
 	for _, t := range all {
-		err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) (err error) {
-			switch {
-			case pin:
-				pinned, err = steering.TransferAndPin(ctx, c, t.Group, t.To)
-			case t.From != t.To:
-				err = c.TransferLeader(ctx, t.Group, t.To, "")
-			}
-			return err
-		})
+		var err error
+		if pin {
+			err = v.clients.tryEach(ctx, clusterops.TransferAndPin(t.Group, t.To, &pinned))
+		} else if t.From != t.To {
+			err = v.clients.tryEach(ctx, clusterops.Transfer(t.Group, t.To))
+		}
 		switch {
 		case err != nil:
 			return fmt.Errorf("group %d: %w", t.Group, err)
@@ -98,7 +94,7 @@ func (a *app) transfer(ctx context.Context, v *clusterView, all []decide.Transfe
 	if pinned {
 		fmt.Fprintln(a.env.Stderr, "the new leaders are pinned until you run 'kubectl felix unpin GROUP' or 'kubectl felix unpin --all'")
 	} else if pin {
-		fmt.Fprintln(a.env.Stderr, steering.Temporary)
+		fmt.Fprintln(a.env.Stderr, clusterops.Temporary)
 	}
 	return nil
 }

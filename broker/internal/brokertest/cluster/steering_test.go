@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -12,7 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/brokertest"
 	"felix.dev/felix/broker/internal/ops/parts"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/cli/steering"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -41,10 +42,15 @@ func powerCycle(t *testing.T, c *simcluster.Cluster) {
 	c.AwaitInSync()
 }
 
-func awaitPinnedShard(t *testing.T, n *simcluster.Node, pin steering.Pin) {
+func transferAndPin(ctx context.Context, c *admin.Client, group uint32, to string) (pinned bool, err error) {
+	err = clusterops.TransferAndPin(group, to, &pinned)(ctx, c)
+	return pinned, err
+}
+
+func awaitPinnedShard(t *testing.T, n *simcluster.Node, pin clusterops.Pin) {
 	t.Helper()
 	testkit.Eventually(t, "the shard has moved", func() bool {
-		_, done, err := steering.MoveProgress(brokertest.SteeredStatus(t, n), pin)
+		_, done, err := clusterops.MoveProgress(brokertest.SteeredStatus(t, n), pin)
 		testkit.Must(t, err)
 		return done
 	})
@@ -60,7 +66,7 @@ func TestPinnedLeaderLastsUntilUnpinnedOrDrained(t *testing.T) {
 		time.Sleep(leaderSettleTime)
 		to := otherNode(group(1).Leader)
 		for id := range uint32(brokertest.DataGroups + 1) { // one broker leads everything, which balancing would undo
-			if pinned, err := steering.TransferAndPin(ctx, a.Admin(), id, to); err != nil || !pinned {
+			if pinned, err := transferAndPin(ctx, a.Admin(), id, to); err != nil || !pinned {
 				t.Fatalf("group %d: pinned %v, %v", id, pinned, err)
 			}
 		}
@@ -80,7 +86,7 @@ func TestPinnedLeaderLastsUntilUnpinnedOrDrained(t *testing.T) {
 		testkit.Must(t, a.Admin().DrainBroker(ctx, to, ""))
 		brokertest.WantSteeringError(t, a.Admin().PinLeader(ctx, 1, to, ""), admin.CodeRefused, "being drained")
 		testkit.Eventually(t, "the drain removes the pins", func() bool {
-			return brokertest.Holdings(t, a, to) == "" && len(steering.Pins(brokertest.SteeredStatus(t, a))) == 0
+			return brokertest.Holdings(t, a, to) == "" && len(clusterops.Pins(brokertest.SteeredStatus(t, a))) == 0
 		})
 	})
 }
@@ -95,22 +101,22 @@ func TestMovedShardsStayPinned(t *testing.T) {
 			brokertest.CreateStream(t, a, admin.StreamSpec{Name: brokertest.Named(durability), Durability: durability})
 		}
 		brokertest.PublishNumbers(t, a.Client(), "Durable", 0, 20)
-		durable := steering.Pin{Stream: brokertest.Named("Durable"), Node: otherNode(steeredShard(a, "Durable", 0).Owner)}
-		memory := steering.Pin{Stream: brokertest.Named("Memory"), Node: otherNode(steeredShard(a, "Memory", 0).Owner)}
-		move := func(p steering.Pin, drop bool) error {
+		durable := clusterops.Pin{Stream: brokertest.Named("Durable"), Node: otherNode(steeredShard(a, "Durable", 0).Owner)}
+		memory := clusterops.Pin{Stream: brokertest.Named("Memory"), Node: otherNode(steeredShard(a, "Memory", 0).Owner)}
+		move := func(p clusterops.Pin, drop bool) error {
 			return a.Admin().PinShard(ctx, p.Stream, p.Shard, admin.PinRequest{To: p.Node, DropRecords: drop})
 		}
 		brokertest.WantSteeringError(t, move(memory, false), admin.CodeRefused, "discards its records")
-		brokertest.WantSteeringError(t, move(steering.Pin{Stream: brokertest.Named("Quorum"), Node: "b"}, false), admin.CodeInvalidRequest, "belongs to group")
-		brokertest.WantSteeringError(t, move(steering.Pin{Stream: brokertest.Named("Durable"), Shard: 1, Node: "b"}, false), admin.CodeNotFound, "no shard 1")
-		brokertest.WantSteeringError(t, move(steering.Pin{Stream: brokertest.Named("missing"), Node: "b"}, false), admin.CodeNotFound, "missing")
-		brokertest.WantSteeringError(t, move(steering.Pin{Stream: brokertest.Named("Durable"), Node: "nobody"}, false), admin.CodeNotFound, "no broker")
+		brokertest.WantSteeringError(t, move(clusterops.Pin{Stream: brokertest.Named("Quorum"), Node: "b"}, false), admin.CodeInvalidRequest, "belongs to group")
+		brokertest.WantSteeringError(t, move(clusterops.Pin{Stream: brokertest.Named("Durable"), Shard: 1, Node: "b"}, false), admin.CodeNotFound, "no shard 1")
+		brokertest.WantSteeringError(t, move(clusterops.Pin{Stream: brokertest.Named("missing"), Node: "b"}, false), admin.CodeNotFound, "missing")
+		brokertest.WantSteeringError(t, move(clusterops.Pin{Stream: brokertest.Named("Durable"), Node: "nobody"}, false), admin.CodeNotFound, "no broker")
 
 		testkit.Must(t, errors.Join(move(memory, true), move(durable, false), move(durable, false)))
 		powerCycle(t, c)
 		awaitPinnedShard(t, a, durable)
 		awaitPinnedShard(t, a, memory)
-		for _, p := range []steering.Pin{durable, memory} {
+		for _, p := range []clusterops.Pin{durable, memory} {
 			if got := steeredShard(a, p.Stream.Stream, 0); got.Owner != p.Node || !got.Pinned {
 				t.Errorf("%s: %+v", p, got)
 			}
@@ -118,18 +124,18 @@ func TestMovedShardsStayPinned(t *testing.T) {
 		brokertest.ReadNumbers(t, a.Client(), "Durable", client.Earliest(), 0, 20)
 		st := brokertest.SteeredStatus(t, a)
 		owner := &st.Brokers[slices.IndexFunc(st.Brokers, func(b admin.ClusterBroker) bool { return b.Node == memory.Node })]
-		if warning := steering.DrainWarning(owner); !strings.Contains(warning, "1 Memory shard of "+memory.Stream.String()) {
+		if warning := clusterops.DrainWarning(owner); !strings.Contains(warning, "1 Memory shard of "+memory.Stream.String()) {
 			t.Errorf("the warning of a drain is %q", warning)
 		}
 		for factor, want := range map[int]bool{len(st.Brokers) - 1: false, len(st.Brokers): true} {
 			st.Replicas, owner.Replicas = factor, 1
-			if warning := steering.ReplicationWarning(st, owner.Node); (warning != "") != want {
+			if warning := clusterops.ReplicationWarning(st, owner.Node); (warning != "") != want {
 				t.Errorf("with %d replicas, the warning is %q", factor, warning)
 			}
 		}
 
-		testkit.Must(t, errors.Join(memory.Remove(ctx, a.Admin()), a.Admin().DeleteStream(ctx, durable.Stream)))
-		if pins := steering.Pins(brokertest.SteeredStatus(t, a)); len(pins) > 0 {
+		testkit.Must(t, errors.Join(memory.Remove()(ctx, a.Admin()), a.Admin().DeleteStream(ctx, durable.Stream)))
+		if pins := clusterops.Pins(brokertest.SteeredStatus(t, a)); len(pins) > 0 {
 			t.Errorf("pins remain: %v", pins)
 		}
 	})
@@ -183,7 +189,7 @@ func TestRequestedRebalanceSurvivesRestartsAndCanBeCancelled(t *testing.T) {
 		testkit.Must(t, a.Admin().StartRebalance(ctx, ""))
 		powerCycle(t, c)
 		testkit.Eventually(t, "the rebalance ends", func() bool { return !plan(false).Request.Active })
-		if r := plan(false); steering.Outcome(r) != nil || r.Automatic || r.Request.ID != 2 || brokertest.Holdings(t, a, "zz") == "" {
+		if r := plan(false); clusterops.Outcome(r) != nil || r.Automatic || r.Request.ID != 2 || brokertest.Holdings(t, a, "zz") == "" {
 			t.Fatalf("zz has %q after %+v", brokertest.Holdings(t, a, "zz"), r)
 		}
 	})
@@ -223,7 +229,7 @@ func TestAddedGroupsSurviveFailures(t *testing.T) {
 				time.Sleep(time.Duration(testkit.Seed(t)%200) * time.Millisecond)
 				fail(t, c)
 				testkit.Eventually(t, "the groups are replicated", func() bool {
-					_, done := steering.GroupsProgress(brokertest.SteeredStatus(t, a), total)
+					_, done := clusterops.GroupsProgress(brokertest.SteeredStatus(t, a), total)
 					return done
 				})
 				testkit.Must(t, add(total))
@@ -264,7 +270,7 @@ func TestSteeringWaitsForFinalization(t *testing.T) {
 		}
 		_, err := q.Rebalance(ctx, true)
 		testkit.Must(t, err)
-		if pinned, err := steering.TransferAndPin(ctx, q, 1, "b"); pinned || err != nil {
+		if pinned, err := transferAndPin(ctx, q, 1, "b"); pinned || err != nil {
 			t.Fatalf("a transfer before finalization: pinned %v, %v", pinned, err)
 		}
 		testkit.Eventually(t, "b leads", func() bool { return brokertest.SteeredStatus(t, a).Groups[1].Leader == "b" })

@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 )
 
 func newBroker() *v1alpha1.FelixBroker {
@@ -186,10 +187,10 @@ func TestDrain(t *testing.T) {
 		Moves:   []admin.ClusterMove{{Name: admin.Name{Tenant: "t", Namespace: "n", Stream: "s"}, From: "a", Problem: "no room"}},
 	}
 	want := "a still has 1 replica, 2 leaderships, a vote in the metadata group; group 4: adds b; shard 0 of t/n/s: no room"
-	if got, done := Drained(c, "a"); got != want || done {
+	if got, _, done := clusterops.DrainProgress(c, "a"); got != want || done {
 		t.Errorf("%q, %v", got, done)
 	}
-	if _, done := Drained(c, "gone"); !done {
+	if _, _, done := clusterops.DrainProgress(c, "gone"); !done {
 		t.Error("one that has left holds nothing")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 )
 
 // Transfer is a planned leadership transfer.
@@ -17,20 +18,17 @@ type Transfer struct {
 // TransferOne plans the leadership transfer of one group to the named broker, or to the group's preferred leader if the
 // name is empty. It returns a *Refusal unless that broker is a voter that is up and in sync.
 func TransferOne(c *admin.ClusterStatus, group uint32, to string) (Transfer, error) {
-	for i := range c.Groups {
-		g := &c.Groups[i]
-		if g.Group != group {
-			continue
-		}
-		if to == "" && len(g.Target) > 0 {
-			to = g.Target[0]
-		}
-		if !canLead(g, to) {
-			return Transfer{}, refuse("", "%s cannot lead group %d now: it must be a voter that is up and in sync (members: %s)", to, group, memberNames(g))
-		}
-		return Transfer{group, g.Leader, to}, nil
+	g := clusterops.FindGroup(c, group)
+	if g == nil {
+		return Transfer{}, refuse("run 'kubectl felix status -o wide' to list the groups", "there is no group %d", group)
 	}
-	return Transfer{}, refuse("run 'kubectl felix status -o wide' to list the groups", "there is no group %d", group)
+	if to == "" && len(g.Target) > 0 {
+		to = g.Target[0]
+	}
+	if !clusterops.CanLead(g, to) {
+		return Transfer{}, refuse("", "%s cannot lead group %d now: it must be a voter that is up and in sync (members: %s)", to, group, memberNames(g))
+	}
+	return Transfer{group, g.Leader, to}, nil
 }
 
 // TransferAll plans the transfer of all groups that a broker leads, each to the eligible member that leads the fewest
@@ -47,7 +45,7 @@ func TransferAll(c *admin.ClusterStatus, node string) (all []Transfer, ineligibl
 		}
 		var others []string
 		for _, m := range g.Members {
-			if m.Node != node && canLead(g, m.Node) && !isDraining(c, m.Node) {
+			if m.Node != node && clusterops.CanLead(g, m.Node) && !isDraining(c, m.Node) {
 				others = append(others, m.Node)
 			}
 		}
@@ -64,12 +62,6 @@ func TransferAll(c *admin.ClusterStatus, node string) (all []Transfer, ineligibl
 
 func isDraining(c *admin.ClusterStatus, node string) bool {
 	return slices.ContainsFunc(c.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node && b.Draining })
-}
-
-func canLead(g *admin.ClusterGroup, node string) bool {
-	return slices.ContainsFunc(g.Members, func(m admin.ClusterMember) bool {
-		return m.Node == node && m.Voter && m.Up && m.CaughtUp && m.State == ""
-	})
 }
 
 func memberNames(g *admin.ClusterGroup) string {

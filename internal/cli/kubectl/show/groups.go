@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/cli/steering"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -32,7 +32,7 @@ func printGroupTable(w io.Writer, s *Snapshot, wide bool) {
 		fmt.Fprintf(w, "%s with a leader and all members in sync (-o wide shows all)\n", term.Plural(normal, "group"))
 	}
 	for _, m := range s.Cluster.Moves {
-		line := fmt.Sprintf("%s is moving from %s to %s", steering.Shard(m.Name, m.Shard), m.From, m.To)
+		line := fmt.Sprintf("%s is moving from %s to %s", clusterops.Shard(m.Name, m.Shard), m.From, m.To)
 		if m.Problem != "" {
 			line += ": " + m.Problem
 		}

@@ -5,24 +5,21 @@ import (
 	"io"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/cli/steering"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/term"
 	"felix.dev/felix/internal/text/usertext"
 )
 
-// RebalanceText describes rebalances with this package's format for sizes.
-var RebalanceText = steering.Text{Bytes: term.Bytes[uint64]}
-
 // Rebalance prints the moves of a rebalance and its summary.
 func Rebalance(w io.Writer, r *admin.Rebalance) {
-	t := term.NewKubectlTable(steering.MoveColumns()...)
+	t := term.NewKubectlTable(clusterops.MoveColumns()...)
 	for i := range r.Moves {
-		t.Row(RebalanceText.MoveRow(&r.Moves[i])...)
+		t.Row(clusterops.MoveRow(&r.Moves[i])...)
 	}
 	if fmt.Fprint(w, t); len(r.Moves) > 0 {
 		fmt.Fprintln(w)
 	}
-	for _, line := range RebalanceText.Summary(r) {
+	for _, line := range clusterops.Summary(r) {
 		fmt.Fprintln(w, line)
 	}
 }
@@ -30,12 +27,12 @@ func Rebalance(w io.Writer, r *admin.Rebalance) {
 // printPlacement prints the state of rebalancing, the brokers with full memory, the pins and the blocked drains.
 func printPlacement(w io.Writer, c *admin.ClusterStatus) {
 	if c.Rebalancing != nil {
-		fmt.Fprintln(w, steering.State(c.Rebalancing))
+		fmt.Fprintln(w, clusterops.State(c.Rebalancing))
 	}
-	for _, line := range steering.MemoryWarnings(c, "kubectl felix") {
+	for _, line := range clusterops.MemoryWarnings(c, "kubectl felix") {
 		fmt.Fprintln(w, line)
 	}
-	for _, p := range steering.Pins(c) {
+	for _, p := range clusterops.Pins(c) {
 		fmt.Fprintln(w, usertext.Escape(fmt.Sprintf("%s is pinned to %s", p, p.Node)))
 	}
 	for i := range c.Brokers {

@@ -3,6 +3,7 @@ package kubetest
 import (
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -27,6 +28,8 @@ type Brokers struct {
 	subscriptions           []admin.Subscription
 	metrics                 []string
 	calls                   []string
+	requestIDs              []string
+	failNextChange          bool
 	accounts                []string // ServiceAccounts whose tokens are accepted
 	clientAddr, clientToken string
 	unreachable             bool
@@ -146,11 +149,37 @@ func (b *Brokers) Allow(accounts ...string) {
 	b.accounts = append(b.accounts, accounts...)
 }
 
-// Calls returns the mutating requests received so far, each as "METHOD URI BODY".
+// Calls returns the mutating requests received so far, each as "METHOD URI BODY" without the request ID.
 func (b *Brokers) Calls() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.calls)
+}
+
+// RequestIDs returns the request ID of each of the Calls.
+func (b *Brokers) RequestIDs() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.requestIDs)
+}
+
+// FailNextChange makes the next mutating request fail with an unknown outcome.
+func (b *Brokers) FailNextChange() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.failNextChange = true
+}
+
+func (b *Brokers) recordCall(r *http.Request) error {
+	var fields map[string]any
+	if err := json.NewDecoder(r.Body).Decode(&fields); err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	id, _ := fields["request_id"].(string)
+	delete(fields, "request_id")
+	body, err := json.Marshal(fields)
+	b.calls, b.requestIDs = append(b.calls, r.Method+" "+r.URL.RequestURI()+" "+string(body)), append(b.requestIDs, id)
+	return err
 }
 
 func (b *Brokers) serveMetrics(w http.ResponseWriter, _ *http.Request) {
@@ -179,11 +208,11 @@ func (b *Brokers) serveAdmin(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if r.Method != http.MethodGet {
-		body, err := io.ReadAll(r.Body)
-		if err != nil {
+		if err := b.recordCall(r); err != nil || b.failNextChange {
+			b.failNextChange = false
+			writeJSON(w, http.StatusServiceUnavailable, &admin.Error{Code: admin.CodeNoLeader, Retry: admin.RetryOutcomeUnknown})
 			return
 		}
-		b.calls = append(b.calls, strings.TrimSpace(r.Method+" "+r.URL.RequestURI()+" "+string(body)))
 		b.completeDrain(r.URL.Path)
 		if r.URL.Path == "/v1/cluster/finalize" {
 			b.cluster.Format.Finalized = b.cluster.Format.Supported

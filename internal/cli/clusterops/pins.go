@@ -1,10 +1,8 @@
-package steering
+package clusterops
 
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,22 +10,6 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/text/usertext"
 )
-
-// Temporary is the warning for a transfer whose leader could not be pinned.
-const Temporary = "warning: the cluster will return the group to its preferred leader shortly, " +
-	"because leaders can be pinned only after all brokers are upgraded and the upgrade is finalized"
-
-// TransferAndPin transfers a group's leadership and pins it. If the cluster does not support pins yet, it only
-// transfers the leadership and returns false.
-func TransferAndPin(ctx context.Context, c *admin.Client, group uint32, to string) (pinned bool, err error) {
-	id := rand.Text()
-	err = c.PinLeader(ctx, group, to, id)
-	// An older broker reports the unknown route as not found. For an unknown group, the transfer returns that error again.
-	if e, ok := errors.AsType[*admin.Error](err); ok && (e.Code == admin.CodeNotFound || e.Detail != nil && e.Detail.Reason == "not_finalized") {
-		return false, c.TransferLeader(ctx, group, to, id)
-	}
-	return err == nil, err
-}
 
 // Pin is a pinned leader or shard.
 type Pin struct {
@@ -84,20 +66,31 @@ func Pins(st *admin.ClusterStatus) (pins []Pin) {
 	return pins
 }
 
-// Set pins the leader or shard to its current broker.
-func (p Pin) Set(ctx context.Context, c *admin.Client) error {
-	if p.Stream == (admin.Name{}) {
-		return c.PinLeader(ctx, p.Group, "", rand.Text())
-	}
-	return c.PinShard(ctx, p.Stream, p.Shard, admin.PinRequest{RequestID: rand.Text()})
+// Set returns a Request that pins the leader or shard to its current broker.
+func (p Pin) Set() Request {
+	return Change(func(ctx context.Context, c *admin.Client, id string) error {
+		if p.Stream == (admin.Name{}) {
+			return c.PinLeader(ctx, p.Group, "", id)
+		}
+		return c.PinShard(ctx, p.Stream, p.Shard, admin.PinRequest{RequestID: id})
+	})
 }
 
-// Remove removes the pin.
-func (p Pin) Remove(ctx context.Context, c *admin.Client) error {
-	if p.Stream == (admin.Name{}) {
-		return c.UnpinLeader(ctx, p.Group, rand.Text())
-	}
-	return c.UnpinShard(ctx, p.Stream, p.Shard, rand.Text())
+// Remove returns a Request that removes the pin.
+func (p Pin) Remove() Request {
+	return Change(func(ctx context.Context, c *admin.Client, id string) error {
+		if p.Stream == (admin.Name{}) {
+			return c.UnpinLeader(ctx, p.Group, id)
+		}
+		return c.UnpinShard(ctx, p.Stream, p.Shard, id)
+	})
+}
+
+// Move returns a Request that moves the shard to p.Node and pins it there. A Memory shard requires dropRecords.
+func (p Pin) Move(dropRecords bool) Request {
+	return Change(func(ctx context.Context, c *admin.Client, id string) error {
+		return c.PinShard(ctx, p.Stream, p.Shard, admin.PinRequest{RequestID: id, To: p.Node, DropRecords: dropRecords})
+	})
 }
 
 // MoveProgress describes the move of a shard to the broker of its pin, and reports whether the move has ended. If it
@@ -118,41 +111,4 @@ func MoveProgress(st *admin.ClusterStatus, p Pin) (line string, done bool, err e
 		return "", true, nil
 	}
 	return "", true, fmt.Errorf("%s is no longer pinned to %s: the move was cancelled, the pin was removed, or the stream was deleted", p, p.Node)
-}
-
-// DrainWarning returns a warning about the records that draining a broker discards, or "" if there are none.
-func DrainWarning(b *admin.ClusterBroker) string {
-	if b == nil || b.MemoryShards == 0 {
-		return ""
-	}
-	shards, streams := fmt.Sprintf("%d Memory shards", b.MemoryShards), strings.Join(b.MemoryStreams, ", ")
-	if b.MemoryShards == 1 {
-		shards = "1 Memory shard"
-	}
-	if len(b.MemoryStreams) >= admin.MaxMemoryStreams {
-		streams = "streams such as " + streams
-	}
-	return usertext.Escape(fmt.Sprintf("warning: draining %s discards the records in %s of %s", b.Node, shards, streams))
-}
-
-// ReplicationWarning returns a warning if draining a broker leaves too few brokers for the replication factor, or "".
-func ReplicationWarning(st *admin.ClusterStatus, node string) string {
-	remaining, hasReplicas := 0, false
-	for i := range st.Brokers {
-		if b := &st.Brokers[i]; b.Node == node {
-			hasReplicas = b.Replicas > 0
-		} else if !b.Draining {
-			remaining++
-		}
-	}
-	if !hasReplicas || remaining == 0 || remaining >= st.Replicas {
-		return ""
-	}
-	return usertext.Escape(fmt.Sprintf("warning: draining %s leaves each Raft group with %d of %d replicas, so it tolerates fewer failures", node, remaining, st.Replicas))
-}
-
-// IsYes reports whether a line of input confirms a question.
-func IsYes(answer string) bool {
-	answer = strings.ToLower(strings.TrimSpace(answer))
-	return answer == "y" || answer == "yes"
 }

@@ -1,25 +1,18 @@
-package steering
+package clusterops
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/text/term"
 	"felix.dev/felix/internal/text/usertext"
 )
 
-// Text describes rebalances.
-type Text struct {
-	// Bytes formats a size.
-	Bytes func(uint64) string
-}
-
-func (t Text) size(n int64) string { return t.Bytes(uint64(max(n, 0))) }
+func formatSize(n int64) string { return term.Bytes(uint64(max(n, 0))) }
 
 // MoveColumns returns the header of the rows that MoveRow returns.
 func MoveColumns() []string {
@@ -27,15 +20,15 @@ func MoveColumns() []string {
 }
 
 // MoveRow returns the table cells of a move.
-func (t Text) MoveRow(m *admin.RebalanceMove) []any {
-	size, note := t.size(m.Bytes), m.Problem
+func MoveRow(m *admin.RebalanceMove) []any {
+	size, note := formatSize(m.Bytes), m.Problem
 	if m.CopiedBytes > 0 {
-		size = t.size(m.CopiedBytes) + " of " + size
+		size = formatSize(m.CopiedBytes) + " of " + size
 	}
 	if m.DropsRecords {
 		note = strings.TrimSuffix("discards its records; "+note, "; ")
 	}
-	return []any{Subject(m), cmp.Or(m.From, "-"), cmp.Or(m.To, "-"), size, t.size(m.Traffic) + "/s", m.Reason, m.State, note}
+	return []any{Subject(m), cmp.Or(m.From, "-"), cmp.Or(m.To, "-"), size, formatSize(m.Traffic) + "/s", m.Reason, m.State, note}
 }
 
 // Subject names what a move moves.
@@ -78,8 +71,8 @@ func totalsOf(r *admin.Rebalance) (n totals) {
 }
 
 // Summary returns the lines that follow the table of moves: the totals, the balance, its limits and the state.
-func (t Text) Summary(r *admin.Rebalance) []string {
-	lines := []string{t.counts(r)}
+func Summary(r *admin.Rebalance) []string {
+	lines := []string{counts(r)}
 	if r.Ratio > 0 {
 		line := fmt.Sprintf("the busiest broker has %.2f times the mean traffic", r.Ratio)
 		if n := totalsOf(r); n.running+n.waiting > 0 && r.PlannedRatio > 0 {
@@ -93,7 +86,7 @@ func (t Text) Summary(r *admin.Rebalance) []string {
 	return append(lines, State(&r.Rebalancing))
 }
 
-func (t Text) counts(r *admin.Rebalance) string {
+func counts(r *admin.Rebalance) string {
 	n := totalsOf(r)
 	var parts []string
 	for _, c := range []struct {
@@ -107,15 +100,15 @@ func (t Text) counts(r *admin.Rebalance) string {
 	if len(parts) == 0 {
 		return "no moves"
 	}
-	return fmt.Sprintf("moves: %s; %s to copy", strings.Join(parts, ", "), t.size(n.remaining))
+	return fmt.Sprintf("moves: %s; %s to copy", strings.Join(parts, ", "), formatSize(n.remaining))
 }
 
-// Progress describes a requested rebalance, and reports whether it has ended.
-func (t Text) Progress(r *admin.Rebalance) (line string, done bool) {
+// RebalanceProgress describes a requested rebalance, and reports whether it has ended.
+func RebalanceProgress(r *admin.Rebalance) (line string, done bool) {
 	if r.Request != nil && !r.Request.Active {
 		return "", true
 	}
-	line = t.counts(r)
+	line = counts(r)
 	for i := range r.Moves {
 		if m := &r.Moves[i]; m.Problem != "" {
 			line += "; " + Subject(m) + ": " + m.Problem
@@ -139,18 +132,6 @@ func Outcome(r *admin.Rebalance) error {
 		return fmt.Errorf("the rebalance ended with blocked moves (%d)", n.blocked)
 	}
 	return nil
-}
-
-// CancelNote returns the line that precedes the output of a cancellation if there is no rebalance to cancel. It returns
-// "" if there is one, or if the plan cannot be read. Call it before cancelling.
-func CancelNote(ctx context.Context, c *admin.Client) string {
-	r, err := c.Rebalance(ctx, false)
-	if err != nil || r.Request != nil && r.Request.Active || slices.ContainsFunc(r.Moves, func(m admin.RebalanceMove) bool {
-		return !slices.Contains([]string{"drain", "repair", "pin"}, m.Reason)
-	}) {
-		return ""
-	}
-	return "no rebalance was running\n"
 }
 
 // State describes the state of rebalancing in one line.
@@ -178,33 +159,4 @@ func MemoryWarnings(st *admin.ClusterStatus, command string) (lines []string) {
 		}
 	}
 	return lines
-}
-
-// GroupsProgress describes the groups that are not ready yet, and reports whether the cluster has at least total data
-// groups that are all led and fully replicated.
-func GroupsProgress(st *admin.ClusterStatus, total uint32) (line string, done bool) {
-	available := 0
-	for i := range st.Brokers {
-		if !st.Brokers[i].Draining {
-			available++
-		}
-	}
-	needed := min(st.Replicas, available)
-	if needed > 2 && needed%2 == 0 { // the cluster rounds an even count down
-		needed--
-	}
-	ready := uint32(0)
-	for i := range st.Groups {
-		g := &st.Groups[i]
-		voters := 0
-		for _, m := range g.Members {
-			if m.Voter {
-				voters++
-			}
-		}
-		if g.Group != 0 && g.Group <= total && !g.Pending && g.Leader != "" && voters >= needed {
-			ready++
-		}
-	}
-	return fmt.Sprintf("%d of %d groups are ready", ready, total), ready == total
 }
