@@ -1,3 +1,3 @@
-// Package pubsub runs the client commands of felix inside kubectl-felix, which cannot import this command's internal
-// packages. It is not a supported API.
+// Package pubsub runs the client commands of felix with an existing client. It only forwards, so that programs that
+// import it keep compiling. It is not a supported API.
 package pubsub

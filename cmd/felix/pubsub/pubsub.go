@@ -2,14 +2,9 @@ package pubsub
 
 import (
 	"context"
-	"slices"
-	"strings"
-
-	"github.com/spf13/pflag"
 
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/cli/felix"
-	"felix.dev/felix/internal/cli/settings"
 )
 
 // Env contains the command's standard streams and environment. Sources.Getenv is required.
@@ -22,15 +17,4 @@ func Run(ctx context.Context, env Env, c *client.Client, args []string) (int, er
 }
 
 // HasConnectionFlag reports whether args has a flag such as --token, which Run would ignore.
-func HasConnectionFlag(args []string) bool {
-	if at := slices.Index(args, "--"); at >= 0 {
-		args = args[:at]
-	}
-	var connection pflag.FlagSet
-	new(settings.Flags).Register(&connection)
-	return slices.ContainsFunc(args, func(arg string) bool {
-		arg, long := strings.CutPrefix(arg, "--")
-		name, _, _ := strings.Cut(arg, "=")
-		return long && connection.Lookup(name) != nil
-	})
-}
+func HasConnectionFlag(args []string) bool { return felix.HasConnectionFlag(args) }

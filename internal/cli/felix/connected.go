@@ -2,10 +2,14 @@ package felix
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/cli/settings"
 	"felix.dev/felix/internal/text/flagparse"
 )
 
@@ -22,4 +26,18 @@ func RunConnected(ctx context.Context, env Env, c *client.Client, args []string)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
 	return reportError(env.Stderr, cmd, wrapInterrupted(ctx, err)), err
+}
+
+// HasConnectionFlag reports whether args has a flag such as --token, which RunConnected would ignore.
+func HasConnectionFlag(args []string) bool {
+	if at := slices.Index(args, "--"); at >= 0 {
+		args = args[:at]
+	}
+	var connection pflag.FlagSet
+	new(settings.Flags).Register(&connection)
+	return slices.ContainsFunc(args, func(arg string) bool {
+		arg, long := strings.CutPrefix(arg, "--")
+		name, _, _ := strings.Cut(arg, "=")
+		return long && connection.Lookup(name) != nil
+	})
 }

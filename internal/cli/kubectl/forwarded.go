@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/pubsub"
 	"felix.dev/felix/controllers/desired"
+	"felix.dev/felix/internal/cli/felix"
 	"felix.dev/felix/internal/cli/kubectl/decide"
 	"felix.dev/felix/internal/cli/kubectl/kube"
 )
@@ -52,14 +52,14 @@ func (a *app) runForwarded(ctx context.Context, api *kube.API, f *clientFlags, b
 	if f.flagSet.Changed("for") {
 		defer time.AfterFunc(c.Lifetime, func() { cancel(errLifetimeExceeded) }).Stop()
 	}
-	env := pubsub.Env{Stdin: in, Stdout: a.env.Stdout, Stderr: writerFunc(func(b []byte) (int, error) {
+	env := felix.Env{Stdin: in, Stdout: a.env.Stdout, Stderr: writerFunc(func(b []byte) (int, error) {
 		if errors.Is(context.Cause(ctx), errStdoutClosed) { // Suppress errors that a closed stdout pipe caused.
 			return len(b), nil
 		}
 		return a.env.Stderr.Write(b)
 	})}
 	env.Sources.Getenv = a.env.Getenv
-	status, err := pubsub.Run(ctx, env, conn, c.CommandLine())
+	status, err := felix.RunConnected(ctx, env, conn, c.CommandLine())
 	if cause := context.Cause(ctx); errors.Is(cause, errStdoutClosed) || errors.Is(cause, errLifetimeExceeded) {
 		return true, cause
 	}
@@ -74,7 +74,7 @@ func (a *app) runForwarded(ctx context.Context, api *kube.API, f *clientFlags, b
 }
 
 func (a *app) dialForwarded(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, c decide.Client) (_ *client.Client, closeAll func(), _ error) {
-	if pubsub.HasConnectionFlag(c.Args) {
+	if felix.HasConnectionFlag(c.Args) {
 		return nil, nil, usagef("connection flags after -- apply only to a client pod")
 	}
 	identity, err := api.Identify(ctx, b, c.Account)
