@@ -67,6 +67,10 @@ func TestPubAndSubThroughPortForward(t *testing.T) {
 	if r := w.fails("nonsense", onDemo("sub", "--", "--nonsense")...); r.status != exitUsage {
 		t.Errorf("unknown flag: %+v", r)
 	}
+	w.ok(onDemo("pub", "split:four", "--key-separator", ":")...)
+	if got := w.ok(onDemo("sub", "--from", "earliest", "--to-end", "--", "--key", "split")...); got != "four\n" {
+		t.Errorf("sub of a key from --key-separator: got %q, want %q", got, "four\n")
+	}
 	w.fails("increase --for", onDemo("sub", "--for", "1s")...)
 	w.fails("invalid --via", onDemo("sub", "--via", "udp")...)
 

@@ -23,9 +23,13 @@ is one record. Flags after -- are passed to 'felix pub'.` + connectionHelp,
 	f := &clientFlags{}
 	f.register(a, cmd)
 	file := cmd.Flags().StringP("file", "f", "", "read records from this file, one per line")
+	separator := cmd.Flags().String("key-separator", "", "split each record into key and payload at the first occurrence of this string")
 	a.registerStreamCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		positional, passthrough := splitAtDash(cmd, args)
+		if *separator != "" {
+			passthrough = append([]string{"--key-separator=" + *separator}, passthrough...)
+		}
 		var stream, records []string
 		if f.wireName == "" && len(positional) > 0 {
 			stream, records = positional[:1], positional[1:]
