@@ -230,12 +230,16 @@ func responseError(resp *http.Response) error {
 	if jsonErr := json.Unmarshal(data, e); err == nil && jsonErr == nil && e.Code != "" {
 		e.Status = resp.StatusCode
 		e.Retry = cmp.Or(e.Retry, RetryFatal)
-		return e
+		return markUnknownField(e)
 	}
 	text := strings.TrimSpace(string(data[:min(len(data), 200)]))
 	e = &Error{
 		Status: resp.StatusCode, Code: CodeInternal, Retry: RetryOutcomeUnknown,
 		Message: strings.TrimSpace(fmt.Sprintf("response %s is not from a broker: %q", resp.Status, text)),
+	}
+	// A TLS listener of net/http rejects a plaintext request in HTTP/1.0.
+	if resp.TLS == nil && resp.StatusCode == http.StatusBadRequest && resp.Proto == "HTTP/1.0" {
+		e.Detail = &Detail{Reason: reasonTLSRequired}
 	}
 	return errors.Join(e, err)
 }

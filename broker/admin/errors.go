@@ -93,6 +93,20 @@ func IsUnknownPath(err error) bool {
 	return ok && strings.HasPrefix(e.Message, unknownPathText)
 }
 
+const (
+	reasonUnknownField = "unknown_field"
+	reasonTLSRequired  = "tls_required" // set only by the client
+)
+
+// markUnknownField adds the reason to an error about a request's unknown field, for which encoding/json has no error
+// type. The client calls it too, because releases up to 02bde361 send no reason.
+func markUnknownField(e *Error) *Error {
+	if e.Detail == nil && strings.HasPrefix(e.Message, "body: json: unknown field") {
+		e.Detail = &Detail{Reason: reasonUnknownField}
+	}
+	return e
+}
+
 func (c Code) status() int {
 	switch c {
 	case CodeUnauthenticated:

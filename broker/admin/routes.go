@@ -129,7 +129,7 @@ func readJSON(r *http.Request, v any) error {
 		e.Status = http.StatusRequestEntityTooLarge
 		return e
 	}
-	return invalidRequest("body: %v", err)
+	return markUnknownField(invalidRequest("body: %v", err))
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {

@@ -188,14 +188,20 @@ type shardPositionsError struct {
 	flags []string // for each shard, the flags that continue at its position
 }
 
-// singleOffsetAdvice matches the client's advice, which applies only to the shard that failed.
-var singleOffsetAdvice = regexp.MustCompile(`; subscribe again at offset \d+`)
-
-func (e shardPositionsError) Error() string {
-	return singleOffsetAdvice.ReplaceAllString(e.error.Error(), "")
-}
-
+func (e shardPositionsError) Error() string { return withoutOffsetAdvice(e.error) }
 func (e shardPositionsError) Unwrap() error { return e.error }
+
+// withoutOffsetAdvice returns the text of err without the client's advice, which applies only to the shard that failed.
+func withoutOffsetAdvice(err error) string {
+	text := fmt.Sprint(err)
+	if lost, ok := errors.AsType[*client.LostError](err); ok && lost.Resumable && codeOf(lost.Err) != wire.CodeNotFound {
+		return strings.ReplaceAll(text, lost.Error(), "subscription lost: "+withoutOffsetAdvice(lost.Err))
+	}
+	if lagged, ok := errors.AsType[*client.LaggedError](err); ok {
+		return strings.ReplaceAll(text, lagged.Error(), "the broker disconnected the subscriber because it was too slow")
+	}
+	return text
+}
 
 // continueAdvice returns how to continue the subscription that err ended at the given offset.
 func continueAdvice(err error, offset uint64) string {
@@ -208,8 +214,12 @@ func continueAdvice(err error, offset uint64) string {
 
 // isPending reports whether the broker continues the failed change of a stream in the background.
 func isPending(err error) bool {
+	return hasAdminReason(err, admin.ReasonPending) && !errors.As(err, new(cacheError))
+}
+
+func hasAdminReason(err error, reason string) bool {
 	e, ok := errors.AsType[*admin.Error](err)
-	return ok && e.Detail != nil && e.Detail.Reason == admin.ReasonPending && !errors.As(err, new(cacheError))
+	return ok && e.Detail != nil && e.Detail.Reason == reason
 }
 
 // remedy returns a suggested fix for err, or "" if there is none.
@@ -289,9 +299,9 @@ func remedy(err error) string {
 			return retry
 		}
 		return ""
-	case errors.As(err, &adminErr) && strings.Contains(adminErr.Message, "HTTP request to an HTTPS server"):
+	case hasAdminReason(err, "tls_required"):
 		return "use --admin https://HOST:PORT"
-	case errors.As(err, &adminErr) && strings.HasPrefix(adminErr.Message, "body: json: unknown field"):
+	case hasAdminReason(err, "unknown_field"):
 		return "the broker is older than this command and lacks that setting, so upgrade it first"
 	case errors.As(err, &adminErr):
 		switch adminErr.Retry {

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"syscall"
@@ -20,6 +22,14 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 )
+
+// plaintextError returns the error of a plaintext request to a TLS listener.
+func plaintextError(t *testing.T) error {
+	s := httptest.NewTLSServer(http.NotFoundHandler())
+	defer s.Close()
+	_, err := (&admin.Client{BaseURL: "http://" + s.Listener.Addr().String(), HTTP: s.Client()}).ClusterStatus(t.Context())
+	return err
+}
 
 func TestReport(t *testing.T) {
 	refused := &client.ConnectError{Errs: []error{&quic.TransportError{Remote: true, ErrorCode: quic.ConnectionRefused}}}
@@ -72,6 +82,11 @@ func TestReport(t *testing.T) {
 			want: "felix: subscription lost: down; run one command for each shard, with --shard 0 --from 3, --shard 1 --from 7\n",
 		},
 		{
+			name: "one of several shards lagged", status: 1,
+			err:  new(subRun).withShardPositions(&client.LaggedError{ResumeFrom: 7}, []uint64{3, 7}),
+			want: "felix: the broker disconnected the subscriber because it was too slow; run one command for each shard, with --shard 0 --from 3, --shard 1 --from 7\n",
+		},
+		{
 			name: "too old", err: &client.CursorError{Reason: "too_old", Requested: 1, Available: 9}, status: 1,
 			want: "felix: " + oneLine(&client.CursorError{Reason: "too_old", Requested: 1, Available: 9}) + "; use --from 9\n",
 		},
@@ -106,8 +121,8 @@ func TestReport(t *testing.T) {
 			want: "felix: configuration f.yaml: unknown field \"lisen\"\n",
 		},
 		{
-			name: "HTTP for HTTPS", err: &admin.Error{Code: admin.CodeInternal, Retry: admin.RetryOutcomeUnknown, Message: "Client sent an HTTP request to an HTTPS server."}, status: 1,
-			want: "felix: internal: Client sent an HTTP request to an HTTPS server.; use --admin https://HOST:PORT\n",
+			name: "HTTP for HTTPS", err: plaintextError(t), status: 1,
+			want: "felix: internal: response 400 Bad Request is not from a broker: \"Client sent an HTTP request to an HTTPS server.\"; use --admin https://HOST:PORT\n",
 		},
 		{
 			name: "a name that nobody knows", err: &net.DNSError{Name: "h", Err: "no such host", IsNotFound: true}, status: 1,

@@ -59,8 +59,9 @@ func TestSubRefusesAnOffsetBeforeExpiredTombstones(t *testing.T) {
 }
 
 func TestUnknownSettingSuggestsAnUpgrade(t *testing.T) {
-	err := &admin.Error{Retry: admin.RetryFatal, Message: `body: json: unknown field "compaction"`}
-	if got := remedy(err); !strings.Contains(got, "upgrade") {
+	f := newFakeAdmin(t, healthyCluster())
+	f.changeErr = &admin.Error{Code: admin.CodeInvalidRequest, Retry: admin.RetryFatal, Message: `body: json: unknown field "compaction"`}
+	if _, got := f.run(t, 1, "stream", "create", "orders"); !strings.Contains(got, "upgrade") {
 		t.Errorf("remedy: got %q, want an upgrade of the broker", got)
 	}
 }
