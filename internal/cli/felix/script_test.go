@@ -91,8 +91,12 @@ func waitFor(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: waitfor REGEXP file FILE | waitfor REGEXP COMMAND...")
 	}
 	want := regexp.MustCompile("(?m)" + args[0])
+	interval := 10 * time.Millisecond
+	if args[1] != "file" {
+		interval = 200 * time.Millisecond // starting a raced process costs over 100 ms of CPU time
+	}
 	var got string
-	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(interval) {
 		if args[1] == "file" {
 			text, err := os.ReadFile(ts.MkAbs(args[2]))
 			if err != nil && !errors.Is(err, os.ErrNotExist) {
