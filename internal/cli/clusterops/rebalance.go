@@ -21,8 +21,8 @@ type Rebalance struct {
 	Note string
 }
 
-// AddFlags registers the flags except --auto, which each program parses like its other enumerations.
-func (r *Rebalance) AddFlags(f *pflag.FlagSet) {
+// AddModeFlags registers the flags except --auto, which each program parses like its other enumerations.
+func (r *Rebalance) AddModeFlags(f *pflag.FlagSet) {
 	f.BoolVar(&r.DryRun, "dry-run", false, "show the moves that a rebalance would make, and change nothing")
 	f.BoolVar(&r.Status, "status", false, "show the moves that are running or scheduled, and change nothing")
 	f.BoolVar(&r.Cancel, "cancel", false, "cancel the running rebalance, whether requested or automatic")

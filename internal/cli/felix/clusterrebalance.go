@@ -31,7 +31,7 @@ rebalancing for an hour.`,
 	}
 	a.addConnectionFlags(cmd)
 	var r clusterops.Rebalance
-	r.AddFlags(cmd.Flags())
+	r.AddModeFlags(cmd.Flags())
 	auto := enumFlag{allowed: []string{"on", "off"}}
 	auto.register(cmd, "auto", "", "turn automatic rebalancing on or off")
 	wait, output := newClusterWait(cmd), outputFlag(cmd)

@@ -39,7 +39,7 @@ pauses automatic rebalancing for an hour.`,
 	}
 	o := &rebalanceOptions{output: outputFlag(cmd, "json", "yaml")}
 	f := cmd.Flags()
-	o.AddFlags(f)
+	o.AddModeFlags(f)
 	f.StringVar(&o.Auto, "auto", "", "turn automatic rebalancing on or off")
 	o.addFlags(cmd, "the rebalance")
 	a.registerBrokerCompletion(cmd)
