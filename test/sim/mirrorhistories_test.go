@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/backuptest"
+	"felix.dev/felix/internal/copy/backup/backuptest"
 	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 )

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/cmd/felix/backuptest"
 	"felix.dev/felix/internal/base/sleep"
+	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -143,11 +143,11 @@ func (e linkEnd) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // mirrorTo returns a mirror from the other site to target.
-func (m *mirrored) mirrorTo(target *site, crash *crashPoint) *backuptest.Mirror {
+func (m *mirrored) mirrorTo(target *site, crash *crashPoint) *mirror.Mirror {
 	connect := func(s *site) *admin.Client {
 		return &admin.Client{BaseURL: "http://" + s.label, Token: s.c.Token, HTTP: &http.Client{Transport: linkEnd{m.link, s, crash}}}
 	}
-	return &backuptest.Mirror{Source: connect(target.other), Target: connect(target), Log: target.c.Log.With("at", "mirror")}
+	return &mirror.Mirror{Source: connect(target.other), Target: connect(target), Log: target.c.Log.With("at", "mirror")}
 }
 
 type mirrorProcess struct {

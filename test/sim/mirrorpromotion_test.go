@@ -8,20 +8,20 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/backuptest"
+	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/testkit"
 )
 
 type mirrorCommand struct {
 	name string
-	run  func(*backuptest.Mirror, context.Context, admin.Name) error
+	run  func(*mirror.Mirror, context.Context, admin.Name) error
 }
 
 var (
-	promoteCommand = mirrorCommand{"promote", (*backuptest.Mirror).Promote}
-	forceCommand   = mirrorCommand{"promote --force", (*backuptest.Mirror).ForcePromote}
-	fenceCommand   = mirrorCommand{"fence", (*backuptest.Mirror).Fence}
-	resyncCommand  = mirrorCommand{"resync", (*backuptest.Mirror).Resync}
+	promoteCommand = mirrorCommand{"promote", (*mirror.Mirror).Promote}
+	forceCommand   = mirrorCommand{"promote --force", (*mirror.Mirror).ForcePromote}
+	fenceCommand   = mirrorCommand{"fence", (*mirror.Mirror).Fence}
+	resyncCommand  = mirrorCommand{"resync", (*mirror.Mirror).Resync}
 )
 
 // attempt runs a command until its nth mutating request. Sometimes a broker fails meanwhile.

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/backuptest"
+	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -34,8 +34,8 @@ func checkCompactedRollback(t *testing.T, lostKeys, newKeys []string) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c, ctx, name := simcluster.New(t, 1), t.Context(), adminName(tableStream)
 		source := c.AddStandalone("source", func(c *broker.Config) { c.Tuning.CompactionInterval = time.Second }).Start()
-		mirror := &backuptest.Mirror{Source: source.Admin(), Target: c.AddStandalone("target").Start().Admin()}
-		_, _, err := mirror.Source.CreateStream(ctx, admin.StreamSpec{
+		m := &mirror.Mirror{Source: source.Admin(), Target: c.AddStandalone("target").Start().Admin()}
+		_, _, err := m.Source.CreateStream(ctx, admin.StreamSpec{
 			Name: name, Durability: "Durable", Compaction: admin.Compaction{Enabled: true, MaxLag: admin.Duration(time.Second)},
 		}, "")
 		testkit.Must(t, err)
@@ -50,8 +50,8 @@ func checkCompactedRollback(t *testing.T, lostKeys, newKeys []string) {
 		publish("shared")
 		volume := source.SnapshotVolume()
 		publish(lostKeys...)
-		testkit.Must(t, mirror.Resync(ctx, name))
-		testkit.Must(t, mirror.Prepare(ctx, name))
+		testkit.Must(t, m.Resync(ctx, name))
+		testkit.Must(t, m.Prepare(ctx, name))
 
 		source.RestoreVolume(volume)
 		source.Start()
@@ -64,7 +64,7 @@ func checkCompactedRollback(t *testing.T, lostKeys, newKeys []string) {
 			}
 			return err
 		})
-		if err := mirror.Prepare(ctx, name); err == nil || !strings.Contains(err.Error(), "different records") {
+		if err := m.Prepare(ctx, name); err == nil || !strings.Contains(err.Error(), "different records") {
 			t.Errorf("copy the source after its rollback: got %v, want an error about different records", err)
 		}
 	})

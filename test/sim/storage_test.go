@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/backuptest"
+	"felix.dev/felix/internal/copy/backup/backuptest"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -112,7 +112,7 @@ func (s *storage) startCluster() {
 	if s.oneIn(3) {
 		edge = s.c.AddRelay("relay", s.brokers, s.kafka.configure, withHTTP).Start().Client()
 	}
-	s.load = newWorkload(s.run) // its tasks stop before the clients close
+	s.load = newLoad(s.run) // its tasks stop before the clients close
 	s.load.client, s.load.edge = direct, edge
 	s.kafka.step()
 }

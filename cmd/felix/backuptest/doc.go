@@ -1,3 +1,3 @@
-// Package backuptest gives this module's tests outside cmd/felix access to backups and restores. It is not a supported
-// API. Its functions are safe for concurrent use.
+// Package backuptest forwards to the backups, restores and mirrors in internal/copy, so that code written for earlier
+// releases still compiles. It is not a supported API. Its functions are safe for concurrent use.
 package backuptest
