@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -28,8 +29,8 @@ type Broker struct {
 	HTTP *broker.HTTP
 	// Kafka is the listener for Kafka clients, or nil if it is disabled.
 	Kafka *broker.Kafka
-
-	binary string
+	// Command runs felix. Start appends the arguments of `felix serve`.
+	Command []string
 
 	mu sync.Mutex
 	// proc is the most recent process, or nil if none was started. It is guarded by mu.
@@ -74,7 +75,8 @@ func (b *Broker) Start() error {
 	if err != nil {
 		return fmt.Errorf("broker %s: %w", b.Name, err)
 	}
-	cmd := exec.Command(b.binary, "serve", "--config", b.ConfigFile(), "--log-format", "text") //nolint:gosec,noctx // the caller chooses the binary; Kill and Terminate end the process
+	args := slices.Concat(b.Command, []string{"serve", "--config", b.ConfigFile(), "--log-format", "text"})
+	cmd := exec.Command(args[0], args[1:]...) //nolint:gosec,noctx // the caller chooses the binary; Kill and Terminate end the process
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = procgroup.Attr()
 	if err := cmd.Start(); err != nil {

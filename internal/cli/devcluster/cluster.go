@@ -116,7 +116,7 @@ func Prepare(ctx context.Context, cfg Config) (*Cluster, error) {
 	}
 	for i := range cfg.Brokers {
 		name := brokerName(i)
-		c.Brokers = append(c.Brokers, &Broker{Name: name, Dir: filepath.Join(cfg.Dir, name), binary: cfg.Binary})
+		c.Brokers = append(c.Brokers, &Broker{Name: name, Dir: filepath.Join(cfg.Dir, name), Command: []string{cfg.Binary}})
 	}
 	if err := choosePorts(ctx, &cfg, c.Brokers); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)

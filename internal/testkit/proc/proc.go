@@ -123,6 +123,12 @@ func (p *Process) Signal(t testing.TB, signal os.Signal) {
 	}
 }
 
+// Kill sends SIGKILL and waits for the process to exit. It does nothing if the process has exited.
+func (p *Process) Kill() {
+	_ = p.cmd.Process.Kill() // fails only if the process has exited
+	<-p.done
+}
+
 // Wait waits for the process to exit and returns an error unless its status is 0.
 func (p *Process) Wait(t testing.TB) error {
 	t.Helper()

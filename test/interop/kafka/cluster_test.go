@@ -8,7 +8,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -43,7 +42,7 @@ func (c testCluster) transcript(t *testing.T) *transcript {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(testkit.ReadFile(t, c.caFile))
 	return newClusterTranscript(t, c.addrs[0], &peerCluster{
-		addrs: c.addrs, kill: func(i int) { c.brokers[i].kill() }, tls: &tls.Config{RootCAs: roots, ServerName: "localhost"}, token: c.token,
+		addrs: c.addrs, kill: func(i int) { c.brokers[i].Kill() }, tls: &tls.Config{RootCAs: roots, ServerName: "localhost"}, token: c.token,
 	})
 }
 
@@ -79,10 +78,7 @@ func startApacheCluster(t *testing.T) *transcript {
 	for _, addr := range addrs {
 		awaitBroker(t, addr)
 	}
-	return newClusterTranscript(t, addrs[0], &peerCluster{addrs: addrs, kill: func(i int) {
-		brokers[i].Signal(t, os.Kill)
-		_ = brokers[i].Wait(t) // the error only reports the kill
-	}})
+	return newClusterTranscript(t, addrs[0], &peerCluster{addrs: addrs, kill: func(i int) { brokers[i].Kill() }})
 }
 
 // connectTo returns an authenticated connection to one broker of the cluster.

@@ -143,12 +143,12 @@ func TestIdempotentProducersStoreEachRecordOnceAcrossFaults(t *testing.T) {
 		status, group, leader := awaitReplicas(t, api, partition)
 		pause := func(brokers ...int) {
 			for _, i := range brokers {
-				testkit.Must(t, c.brokers[i%3].Signal(syscall.SIGSTOP))
+				c.brokers[i%3].Signal(t, syscall.SIGSTOP)
 			}
 			p.sendSparsely(partition)
 			time.Sleep(time.Duration(350+random.IntN(300)) * time.Millisecond)
 			for _, i := range brokers {
-				testkit.Must(t, c.brokers[i%3].Signal(syscall.SIGCONT))
+				c.brokers[i%3].Signal(t, syscall.SIGCONT)
 			}
 		}
 		fault := []string{"pause the followers", "kill the leader", "pause the followers", "pause the leader", "transfer leadership"}[round%5]
@@ -161,7 +161,7 @@ func TestIdempotentProducersStoreEachRecordOnceAcrossFaults(t *testing.T) {
 		case "kill the leader":
 			p.send("sparse", partition)
 			time.Sleep(time.Duration(random.IntN(15)) * time.Millisecond) // the batch is in flight
-			c.brokers[leader].kill()
+			c.brokers[leader].Kill()
 			p.sendSparsely(partition)
 			c.brokers[leader] = serve(t, c.brokers[leader].args...)
 		default:

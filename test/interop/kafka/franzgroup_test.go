@@ -183,7 +183,7 @@ func TestFranzGroupAcrossACrashOfOneBroker(t *testing.T) {
 	t.Parallel()
 	addr, dir := testkit.FreeAddr(t), t.TempDir()
 	args := []string{"--dev", "--data", dir, "--listen", testkit.FreeAddr(t), "--admin", testkit.FreeAddr(t), "--kafka", addr}
-	kill, k := serve(t, args...).kill, kcat{"-b", addr}
+	kill, k := serve(t, args...).Kill, kcat{"-b", addr}
 	k.await(t, `topic "demo"`)
 	contextFile := filepath.Join(dir, "dev", "context.yaml")
 	cli := proc.Runner{Env: []string{"FELIX_CONTEXT=" + contextFile}}
@@ -218,7 +218,7 @@ func TestFranzGroupAcrossAKillOfTheCoordinator(t *testing.T) {
 		kgo.SeedBrokers(c.addrs...), kgo.SASL(plain.Auth{User: "dev", Pass: c.token}.AsMechanism()),
 		kgo.DialTLSConfig(&tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}),
 	}}
-	g.consumeAcross(apis[0], c.brokers[coordinator].kill)
+	g.consumeAcross(apis[0], c.brokers[coordinator].Kill)
 	g.wantStoredOnce(c.kcat)
 	g.wantLagEverywhere(proc.Runner{Env: []string{"FELIX_CONTEXT=" + c.contextFile}}, apis...)
 }

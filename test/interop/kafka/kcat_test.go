@@ -3,65 +3,40 @@
 package kafka
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"sigs.k8s.io/yaml"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/devcluster"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/proc"
 )
 
 const felix = "../../../bin/felix"
 
 type brokerProcess struct {
-	*os.Process
+	*proc.Process
 
 	args []string
-	kill func() // also waits for the exit
 }
 
 // serve runs `felix serve` until the test ends or kills it.
 func serve(t *testing.T, args ...string) brokerProcess {
 	t.Helper()
-	var log bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), felix, append([]string{"serve"}, args...)...)
-	cmd.Stdout, cmd.Stderr = &log, &log
-	testkit.Must(t, cmd.Start())
-	wait := sync.OnceValue(cmd.Wait)
-	t.Cleanup(func() {
-		_ = wait() // the process was killed
-		if t.Failed() {
-			t.Logf("log of %q:\n%s", args, log.Bytes()[max(log.Len()-4000, 0):])
-		}
-	})
-	return brokerProcess{cmd.Process, args, func() {
-		_ = cmd.Process.Kill() // fails only if the process has exited
-		_ = wait()
-	}}
+	return brokerProcess{proc.Runner{}.Start(t, felix, append([]string{"serve"}, args...)...), args}
 }
 
 func run(ctx context.Context, input, program string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w: %s", program, err, &stderr)
-	}
-	return string(out), nil
+	return proc.Runner{Stdin: strings.NewReader(input)}.Try(ctx, program, args...)
 }
 
 // kcat holds the arguments that connect to a deployment.
@@ -126,10 +101,9 @@ func TestDevelopmentBroker(t *testing.T) {
 
 // contextSettings is part of the command line's context file.
 type contextSettings struct {
-	Addr   string `json:"addr"`
-	Admin  string `json:"admin"`
-	Token  string `json:"token"`
-	CAFile string `json:"ca_file"`
+	Addr  string `json:"addr"`
+	Admin string `json:"admin"`
+	Token string `json:"token"`
 }
 
 func readContext(t *testing.T, file string) (s contextSettings) {
@@ -155,32 +129,24 @@ func rackOf(broker int) string { return fmt.Sprint("rack-", broker) }
 // flags.
 func startTestCluster(t *testing.T, flags ...string) testCluster {
 	t.Helper()
-	dir := t.TempDir()
-	_, err := run(t.Context(), "", felix, "dev-cluster", "--prepare", "--free-ports", "--data", dir)
+	files, err := devcluster.Prepare(t.Context(), devcluster.Config{Dir: t.TempDir(), FreePorts: true})
 	testkit.Must(t, err)
-	testkit.ReserveClusterPorts(t, dir)
-	configs, err := filepath.Glob(filepath.Join(dir, "*", "broker.yaml"))
-	testkit.Must(t, err)
-	var addrs, urls []string
+	var addrs, urls, admins []string
 	var brokers []brokerProcess
-	for i, config := range configs {
+	for i, b := range files.Brokers {
+		admins = append(admins, b.Admin)
 		listen, httpAddr := testkit.FreeAddr(t), testkit.FreeAddr(t)
 		addrs = append(addrs, strings.Replace(listen, "127.0.0.1", "localhost", 1)) // the only name in the cluster's certificate
 		urls = append(urls, strings.Replace(httpAddr, "127.0.0.1", "https://localhost", 1))
-		args := []string{"--config", config, "--zone", rackOf(i), "--kafka", listen, "--kafka-advertise", addrs[i], "--http", httpAddr}
+		args := []string{"--config", b.ConfigFile(), "--zone", rackOf(i), "--kafka", listen, "--kafka-advertise", addrs[i], "--http", httpAddr}
 		brokers = append(brokers, serve(t, append(args, flags...)...))
 	}
-	contextFile := filepath.Join(dir, "context.yaml")
-	client := readContext(t, contextFile)
-	if !filepath.IsAbs(client.CAFile) {
-		client.CAFile = filepath.Join(dir, client.CAFile)
-	}
 	k := kcat{
-		"-b", strings.Join(addrs, ","), "-X", "security.protocol=SASL_SSL", "-X", "ssl.ca.location=" + client.CAFile,
-		"-X", "broker.address.family=v4", "-X", "sasl.mechanism=PLAIN", "-X", "sasl.username=dev", "-X", "sasl.password=" + client.Token,
+		"-b", strings.Join(addrs, ","), "-X", "security.protocol=SASL_SSL", "-X", "ssl.ca.location=" + files.CAFile,
+		"-X", "broker.address.family=v4", "-X", "sasl.mechanism=PLAIN", "-X", "sasl.username=dev", "-X", "sasl.password=" + files.Token,
 	}
 	k.await(t, "3 brokers")
-	api := &admin.Client{BaseURL: "http://" + strings.Split(client.Admin, ",")[0], Token: client.Token}
+	api := &admin.Client{BaseURL: "http://" + admins[0], Token: files.Token}
 	testkit.Retry(t, "every group has three voters", 100*time.Millisecond, func(ctx context.Context) error {
 		s, err := api.ClusterStatus(ctx)
 		for _, g := range s.Groups {
@@ -193,7 +159,7 @@ func startTestCluster(t *testing.T, flags ...string) testCluster {
 	spec := admin.StreamSpec{Name: admin.Name{Tenant: "dev", Stream: "orders"}, Shards: 3, Durability: "Quorum"}
 	_, _, err = api.CreateStream(t.Context(), spec, "")
 	testkit.Must(t, err)
-	return testCluster{addrs, urls, strings.Split(client.Admin, ","), brokers, client.CAFile, contextFile, client.Token, k}
+	return testCluster{addrs, urls, admins, brokers, files.CAFile, files.ContextFile, files.Token, k}
 }
 
 func TestConsumerReadsHealthyPartitionsWhileAShardIsDown(t *testing.T) {
@@ -212,7 +178,7 @@ func TestConsumerReadsHealthyPartitionsWhileAShardIsDown(t *testing.T) {
 			want = append(want, strconv.Itoa(i))
 		}
 	}
-	c.brokers[2].kill()
+	c.brokers[2].Kill()
 	c.kcat[1] = c.addrs[0]
 	c.kcat.await(t, "2 brokers") // a running broker is now the advertised leader of the unavailable shards
 	got := strings.Fields(c.kcat.run(t, "", "-C", "-E", "-t", "single", "-c", strconv.Itoa(len(want))))
@@ -234,7 +200,7 @@ func TestClusterWithTLSAndSASL(t *testing.T) {
 		}
 		k.run(t, input.String(), "-P", "-E", "-t", "orders", "-K:", "-X", "enable.idempotence=true")
 		consumed = append(consumed, strings.Fields(k.run(t, "", "-G", "billing", "-E", "-e", "-X", "auto.offset.reset=earliest", "orders"))...)
-		c.brokers[0].kill() // after the first round
+		c.brokers[0].Kill() // after the first round
 	}
 	slices.Sort(consumed)
 	equal(t, "records of the group", strings.Join(consumed, " "), strings.Join(want, " "))

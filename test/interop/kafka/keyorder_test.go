@@ -113,7 +113,7 @@ func (m *mixedClients) killLeader() {
 		victim = slices.IndexFunc(status.Brokers, func(b admin.ClusterBroker) bool { return b.Node == st.Shards[0].Leader })
 		return victim >= 0
 	})
-	m.brokers[victim].kill()
+	m.brokers[victim].Kill()
 	m.via = (victim + 1) % len(m.brokers)
 	m.kcat[1] = m.addrs[m.via]
 }

@@ -99,7 +99,7 @@ func TestSpringRetryTopicsAcrossLeaderKills(t *testing.T) {
 		app.sendOrders(10)
 		large, many = app.send("orders", 3, strings.Repeat("x", 35_000)), app.send("payments", 25, "small")
 		app.sendOrders(10)
-		c.brokers[victim].kill()
+		c.brokers[victim].Kill()
 		app.sendOrders(30)
 		app.send("payments", 0, "small")
 		testkit.Retry(t, "every record has its outcome while a broker is down", time.Second, app.checkEvents)

@@ -26,7 +26,7 @@ func TestStreamsRebuildsStateFromCompactedChangelog(t *testing.T) {
 		c := startTestCluster(t)
 		app := balancesApp{t: t, kcat: c.kcat, settings: c.javaSettings()}
 		app.rebuildAfter(func() {
-			c.brokers[0].kill()
+			c.brokers[0].Kill()
 			c.kcat[1] = c.addrs[1]
 			c.kcat.await(t, "2 brokers")
 		})

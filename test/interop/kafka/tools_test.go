@@ -53,13 +53,13 @@ func TestToolsListUnderReplicatedPartitions(t *testing.T) {
 	}
 	const twoInSync = "0: 2 of 3, 1: 2 of 3, 2: 2 of 3"
 	awaitInSync(3, 3)
-	c.brokers[2].kill()
+	c.brokers[2].Kill()
 	awaitInSync(2, 2)
 	equal(t, "under-replicated partitions with two brokers", list("--under-replicated-partitions"), twoInSync)
 	equal(t, "partitions at their minimum with two brokers", list("--at-min-isr-partitions"), twoInSync)
 	equal(t, "unavailable partitions with two brokers", list("--unavailable-partitions"), "")
 
-	c.brokers[1].kill()
+	c.brokers[1].Kill()
 	awaitInSync(1, 0)
 	equal(t, "unavailable partitions with one broker", list("--unavailable-partitions"), "0: 0 of 3, 1: 0 of 3, 2: 0 of 3")
 

@@ -14,7 +14,7 @@ func TestMain(m *testing.M) {
 	_ = os.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "true") // see simnet.Network.EnableMTUDiscovery
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
 		if id, err := identities(); err == nil {
-			_ = os.RemoveAll(id.dir)
+			_ = os.RemoveAll(id.Dir)
 		}
 		os.Exit(code)
 	}))

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"sync"
@@ -19,10 +18,8 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/broker/server"
-	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/cli/devcluster"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -65,7 +62,10 @@ func runBroker(config string) int {
 
 // identity is the certificate and the token key that all broker processes share.
 type identity struct {
-	dir, cert, key, jwks, token string
+	*devcluster.Cluster
+
+	tls  broker.TLS
+	keys map[string]string
 }
 
 var identities = sync.OnceValues(func() (*identity, error) {
@@ -73,27 +73,10 @@ var identities = sync.OnceValues(func() (*identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	id := &identity{dir: dir, jwks: filepath.Join(dir, "jwks.json")}
-	made, err := server.EnsureSelfSigned(dir, nil, time.Now())
-	if err != nil {
-		return nil, err
-	}
-	id.cert, id.key = made.CertFile, made.KeyFile
-	key, err := auth.GenerateKey(nil)
-	if err != nil {
-		return nil, err
-	}
-	set, err := auth.NewKeySet(key.Public())
-	if err != nil {
-		return nil, err
-	}
-	if err := auth.WriteJWKS(vfs.OS, id.jwks, set); err != nil {
-		return nil, err
-	}
-	all := ":stream:" + tenant + "/*"
-	id.token, err = auth.Mint(key, auth.Claims{
-		Subject: "tester", Tenant: tenant, IssuedAt: time.Now(), Expires: time.Now().Add(time.Hour),
-		Permissions: []string{"stream.publish" + all, "stream.subscribe" + all, "stream.manage" + all},
+	id := new(identity)
+	id.Cluster, err = devcluster.Prepare(context.Background(), devcluster.Config{
+		Dir: dir, Brokers: 1, FreePorts: true,
+		Change: func(_ string, cfg *broker.Config) { id.tls, id.keys = cfg.TLS, cfg.Auth.Keys },
 	})
 	return id, err
 })
@@ -113,8 +96,8 @@ func newConfig(t *testing.T, change ...func(*broker.Config)) broker.Config {
 	id := theIdentity(t)
 	cfg := broker.Config{
 		DataDir: t.TempDir(), Listen: "127.0.0.1:0", NodeID: "n1",
-		TLS:   broker.TLS{CertFile: id.cert, KeyFile: id.key},
-		Auth:  broker.Auth{Keys: map[string]string{tenant: id.jwks}},
+		TLS:   id.tls,
+		Auth:  broker.Auth{Keys: id.keys},
 		Admin: broker.Admin{Listen: "127.0.0.1:0"},
 		// A busy disk is not a fault, so publishes wait for it.
 		Limits: broker.Limits{PublishIngressWait: admin.Duration(testWait)},
@@ -190,11 +173,11 @@ func (p *process) start() {
 		p.t.Fatalf("the broker process did not come up: %v (%q)", err, line)
 	}
 	p.client = client.Config{
-		Transport: client.Transport(testkit.Transport()), Addrs: []string{a.QUIC}, Tenant: tenant, Token: p.id.token, CAFile: p.id.cert,
+		Transport: client.Transport(testkit.Transport()), Addrs: []string{a.QUIC}, Tenant: tenant, Token: p.id.Token, CAFile: p.id.CAFile,
 		// The host may be busy with other tests.
 		DialTimeout: testWait / 4, RequestTimeout: testWait / 2, PublishTimeout: testWait, IdleTimeout: 30 * time.Second,
 	}
-	p.admin = &admin.Client{BaseURL: "http://" + a.Admin, Token: p.id.token, HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	p.admin = &admin.Client{BaseURL: "http://" + a.Admin, Token: p.id.Token, HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
 	p.cfg.Listen, p.cfg.Admin.Listen = a.QUIC, a.Admin
 }
 

@@ -2,8 +2,6 @@ package faults_test
 
 import (
 	"net"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"felix.dev/felix/broker"
@@ -45,13 +43,9 @@ func TestBrokerRelayAndClientOverIPv6(t *testing.T) {
 	defer probe.Close()
 	ipv6 := func(c *broker.Config) { c.Listen, c.Admin.Listen = "[::1]:0", "[::1]:0" }
 	n := startProcess(t, nil, ipv6)
-	token := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(token, []byte(n.id.token), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	relay := startProcess(t, nil, ipv6, func(c *broker.Config) {
 		c.NodeID = "relay"
-		c.Relay = &broker.Relay{Upstream: broker.Upstream{Addrs: []string{n.cfg.Listen}, CAFile: n.id.cert, TokenFile: token}}
+		c.Relay = &broker.Relay{Upstream: broker.Upstream{Addrs: []string{n.cfg.Listen}, CAFile: n.id.CAFile, TokenFile: n.id.TokenFile()}}
 	})
 	roundTrip(t, n.create("s"), n.dial(), relay.dial())
 }
