@@ -117,7 +117,7 @@ linters:
       - path: _test\.go
         linters: [errcheck]
         source: (?i)close\(
-      - path: ^(test|broker/internal/brokertest|internal/testkit/(history|keymodel|proc))/
+      - path: ^(test|broker/internal/brokertest|internal/testkit/(chaoskit|history|keymodel|proc|workload))/
         linters: [gosec, noctx, unparam]
 
 issues:

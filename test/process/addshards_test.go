@@ -16,12 +16,14 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/chaoskit"
 	"felix.dev/felix/internal/testkit/keymodel"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 // growingStream is a stream on real processes whose clients are compared with a model that has one shard.
 type growingStream struct {
-	*cluster
+	*chaoskit.Cluster
 
 	model     *keymodel.Model
 	keys      []string
@@ -38,7 +40,7 @@ func TestFeedsSurviveAddedShardsAndAPause(t *testing.T) {
 		cfg.HTTP = &broker.HTTP{Listen: testkit.FreeAddr(t), Plaintext: true}
 		cfg.Streams.QueueEntries = 0 // the default, because the lag limit would end the feeds of a paused broker
 	})
-	c.create(streamQuorum, "Quorum")
+	c.Create(chaoskit.StreamQuorum, "Quorum")
 	s := newGrowingStream(c)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer s.tasks.Wait()
@@ -56,9 +58,9 @@ func TestFeedsSurviveAddedShardsAndAPause(t *testing.T) {
 	for i, shards := range []uint32{4, 16} {
 		awaitRounds()
 		updated := make(chan error, 1)
-		c.process(2 - i).pause(func() {
+		processOf(c.Members[2-i]).pause(func() {
 			s.tasks.Go(func() {
-				_, err := c.http(c.members[0]).UpdateStream(ctx, nameOf(streamQuorum), admin.StreamChange{Shards: &shards})
+				_, err := c.Admin(c.Members[0]).UpdateStream(ctx, chaoskit.AdminName(chaoskit.StreamQuorum), admin.StreamChange{Shards: &shards})
 				updated <- err
 			})
 			time.Sleep(700 * time.Millisecond)
@@ -72,16 +74,16 @@ func TestFeedsSurviveAddedShardsAndAPause(t *testing.T) {
 	t.Log(s.model)
 }
 
-func newGrowingStream(c *cluster) *growingStream {
-	s := &growingStream{cluster: c}
+func newGrowingStream(c *chaoskit.Cluster) *growingStream {
+	s := &growingStream{Cluster: c}
 	for i := range 101 { // a prime, so that each key has feeds of every protocol and broker
 		s.keys = append(s.keys, fmt.Sprint("user/", i))
 	}
-	s.model = keymodel.New(c.t, s.keys)
-	for i, m := range c.members {
-		s.clients = append(s.clients, c.dial(m))
+	s.model = keymodel.New(c.T, s.keys)
+	for i, m := range c.Members {
+		s.clients = append(s.clients, c.Dial(m))
 		s.endpoints = append(s.endpoints, keymodel.Endpoint{
-			Addr: c.process(i).config().HTTP.Listen, Tenant: tenant, Token: c.token, Stream: streamOf(streamQuorum), Dial: new(net.Dialer).DialContext,
+			Addr: processOf(c.Members[i]).config().HTTP.Listen, Tenant: chaoskit.Tenant, Token: c.Token, Stream: workload.Stream(chaoskit.StreamQuorum), Dial: new(net.Dialer).DialContext,
 		})
 	}
 	return s
@@ -90,9 +92,9 @@ func newGrowingStream(c *cluster) *growingStream {
 // startSubscribers starts an ordered group, and feeds on every broker. One feed of each protocol and broker has no filter.
 func (s *growingStream) startSubscribers(ctx context.Context, feeds int) {
 	const group = "ordered"
-	stream := streamOf(streamQuorum)
+	stream := workload.Stream(chaoskit.StreamQuorum)
 	_, _, err := s.clients[0].Group(stream, group).CreateWith(ctx, client.GroupConfig{Ordered: true})
-	testkit.Must(s.t, err)
+	testkit.Must(s.T, err)
 	workers := s.model.NewFeed("the ordered group", keymodel.Selection{})
 	workers.Pace = time.Millisecond
 	for _, c := range s.clients[:2] {
@@ -104,7 +106,7 @@ func (s *growingStream) startSubscribers(ctx context.Context, feeds int) {
 			selection.Keys = []string{s.keys[i%len(s.keys)]}
 		}
 		at, protocol := i%3, []string{"SubscribeAll", "SSE", "WebSocket"}[i/3%3]
-		f, endpoint := s.model.NewFeed(protocol+" at "+s.members[at].node(), selection), s.endpoints[at]
+		f, endpoint := s.model.NewFeed(protocol+" at "+s.Members[at].NodeID(), selection), s.endpoints[at]
 		endpoint.WebSocket = protocol == "WebSocket"
 		s.tasks.Go(func() {
 			var err error
@@ -114,7 +116,7 @@ func (s *growingStream) startSubscribers(ctx context.Context, feeds int) {
 				err = f.Follow(ctx, endpoint, math.MaxInt)
 			}
 			if ctx.Err() == nil {
-				s.t.Errorf("%s ended: %v", f, err)
+				s.T.Errorf("%s ended: %v", f, err)
 			}
 		})
 		if i%100 == 0 { // stay below the brokers' limits on handshakes
@@ -125,7 +127,7 @@ func (s *growingStream) startSubscribers(ctx context.Context, feeds int) {
 
 // publish gives every key a record in each round, through the Go client. A few keys then gain another over HTTP.
 func (s *growingStream) publish(ctx context.Context, stop *atomic.Bool) error {
-	p, err := s.clients[0].NewPublisher(streamOf(streamQuorum), client.PublisherConfig{Idempotent: true})
+	p, err := s.clients[0].NewPublisher(workload.Stream(chaoskit.StreamQuorum), client.PublisherConfig{Idempotent: true})
 	if err != nil {
 		return err
 	}
@@ -141,7 +143,7 @@ func (s *growingStream) publish(ctx context.Context, stop *atomic.Bool) error {
 		}
 		for _, endpoint := range s.endpoints {
 			record := s.model.Append(s.keys[round%len(s.keys)])
-			limited, cancel := context.WithTimeout(ctx, waitTimeout)
+			limited, cancel := context.WithTimeout(ctx, chaoskit.WaitTimeout)
 			err := testkit.Poll(limited, 100*time.Millisecond, func(ctx context.Context) error {
 				_, err := endpoint.Publish(ctx, record, 0)
 				return err
@@ -155,9 +157,9 @@ func (s *growingStream) publish(ctx context.Context, stop *atomic.Bool) error {
 }
 
 func (s *growingStream) awaitFeeds() {
-	testkit.Retry(s.t, "every feed receives its records", 20*time.Millisecond, func(context.Context) error {
-		if s.t.Failed() {
-			s.t.FailNow()
+	testkit.Retry(s.T, "every feed receives its records", 20*time.Millisecond, func(context.Context) error {
+		if s.T.Failed() {
+			s.T.FailNow()
 		}
 		return s.model.CaughtUp()
 	})

@@ -25,7 +25,9 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/chaoskit"
 	"felix.dev/felix/internal/testkit/kafkatest"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 // ageingVariable enables the ageing test, which needs permission to create cgroups.
@@ -61,17 +63,17 @@ func TestAgeingUnderMemoryLimit(t *testing.T) {
 	a.step("message IDs", a.fillMessageIDs)
 	a.step("cache", a.fillCache)
 	a.survive()
-	a.step("delete", func() { a.remove(nameOf("ids"), ageingCache, nameOf("grown")) })
+	a.step("delete", func() { a.remove(chaoskit.AdminName("ids"), ageingCache, chaoskit.AdminName("grown")) })
 	a.step("copies of dead letters", func() { a.fillDeadLetters("copies", 66, 1<<20-1<<10, "dead_letter_bytes") })
 	a.step("commit state", a.fillCommitState)
 	a.survive()
-	a.step("delete", func() { a.remove(nameOf("copies"), nameOf("commits")) })
+	a.step("delete", func() { a.remove(chaoskit.AdminName("copies"), chaoskit.AdminName("commits")) })
 	a.step("churn", a.churn)
 }
 
 // ageing is a cluster with one data group, so that every snapshot has all the state.
 type ageing struct {
-	*cluster
+	*chaoskit.Cluster
 	cgroups   []*memoryCgroup
 	spare     *process // a fourth broker, which joins only to be removed
 	dsnFile   string
@@ -92,58 +94,57 @@ func startAgeing(t *testing.T) *ageing {
 		cfg.Auth.Keys[otherTenant] = keys
 		cfg.Postgres = broker.Postgres{Dir: filepath.Dir(dsnFile), Flat: true}
 	})
-	a := &ageing{cluster: c, kafkaAddr: configs[0].Kafka.Listen, mint: mint, checks: map[admin.Name]func(){}}
-	a.spare, a.dsnFile = c.newMember(configs[3]), dsnFile
+	a := &ageing{Cluster: c, kafkaAddr: configs[0].Kafka.Listen, mint: mint, checks: map[admin.Name]func(){}}
+	a.spare, a.dsnFile = newMember(c, configs[3]), dsnFile
 	for _, cfg := range configs[:3] {
 		cfg.Cluster.Join = slices.DeleteFunc(cfg.Cluster.Join, func(addr string) bool { return addr == configs[3].Cluster.Listen })
 		g := newMemoryCgroup(t, cgroupBytes)
-		p := c.newMember(cfg)
-		p.launcher = g.launcher()
-		c.members, a.cgroups = append(c.members, p), append(a.cgroups, g)
+		p := newMember(c, cfg, g.launcher()...)
+		c.Members, a.cgroups = append(c.Members, p), append(a.cgroups, g)
 	}
 	t.Cleanup(func() {
 		for i, g := range a.cgroups {
 			if kills := g.oomKills(t); kills > 0 {
-				t.Errorf("broker %s: got %d OOM kills, want 0", c.members[i].node(), kills)
+				t.Errorf("broker %s: got %d OOM kills, want 0", c.Members[i].NodeID(), kills)
 			}
 		}
 	})
-	a.api = c.http(c.members[0])
+	a.api = c.Admin(c.Members[0])
 	a.api.HTTP.Transport = &http.Transport{MaxIdleConnsPerHost: ageingWorkers}
 	t.Cleanup(a.api.HTTP.CloseIdleConnections)
 	a.start()
-	a.create("traffic", "Quorum", func(s *admin.StreamSpec) { s.Retention.MaxBytes = 8 << 20 })
+	a.Create("traffic", "Quorum", func(s *admin.StreamSpec) { s.Retention.MaxBytes = 8 << 20 })
 	return a
 }
 
 // start starts the stopped brokers and connects a new client.
 func (a *ageing) start() {
-	a.startAll()
-	a.untilInSync()
+	a.StartAll()
+	a.UntilInSync()
 	a.api.HTTP.CloseIdleConnections()
 	if a.cl != nil {
-		testkit.Must(a.t, a.cl.Close())
+		testkit.Must(a.T, a.cl.Close())
 	}
-	a.cl = a.dial(a.members[0], patient, func(cfg *client.Config) { cfg.Transport = client.TransportTCP })
+	a.cl = a.Dial(a.Members[0], patient, func(cfg *client.Config) { cfg.Transport = client.TransportTCP })
 }
 
 // step runs f, and logs its duration and the brokers' memory.
 func (a *ageing) step(name string, f func()) {
 	if slices.Contains(strings.Split(os.Getenv(omitVariable), ","), name) {
-		a.t.Logf("%s: omitted", name)
+		a.T.Logf("%s: omitted", name)
 		return
 	}
 	began := time.Now()
 	f()
 	var peak int64
-	for i, m := range a.members {
-		if exited, err := m.exitStatus(); exited {
-			a.t.Fatalf("%s: broker %s has exited: %v", name, m.node(), err)
+	for i, m := range a.Members {
+		if exited, err := m.ExitStatus(); exited {
+			a.T.Fatalf("%s: broker %s has exited: %v", name, m.NodeID(), err)
 		}
-		peak = max(peak, peakMemory(a.t, a.process(i)))
+		peak = max(peak, peakMemory(a.T, processOf(a.Members[i])))
 	}
-	series := a.scrape(a.members[0])
-	a.t.Logf("%s: %.1f s; peak resident %d MiB; first broker: state %.1f MiB, WAL %.0f MiB, CPU since its start %.1f s", name,
+	series := a.scrape(a.Members[0])
+	a.T.Logf("%s: %.1f s; peak resident %d MiB; first broker: state %.1f MiB, WAL %.0f MiB, CPU since its start %.1f s", name,
 		time.Since(began).Seconds(), peak>>20, series[stateSeries]/(1<<20), series[walSeries]/(1<<20), series[cpuSeries])
 }
 
@@ -154,13 +155,13 @@ const (
 )
 
 // scrape returns a broker's metrics by series.
-func (a *ageing) scrape(m member) map[string]float64 {
-	api := a.http(m)
-	req, err := http.NewRequestWithContext(a.t.Context(), http.MethodGet, api.BaseURL+"/metrics", nil)
-	testkit.Must(a.t, err)
+func (a *ageing) scrape(m chaoskit.Member) map[string]float64 {
+	api := a.Admin(m)
+	req, err := http.NewRequestWithContext(a.T.Context(), http.MethodGet, api.BaseURL+"/metrics", nil)
+	testkit.Must(a.T, err)
 	req.Header.Set("Authorization", "Bearer "+api.Token)
 	resp, err := api.HTTP.Do(req)
-	testkit.Must(a.t, err)
+	testkit.Must(a.T, err)
 	defer resp.Body.Close()
 	series := map[string]float64{}
 	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
@@ -176,12 +177,12 @@ const ageingWorkers = 32
 
 // each calls f concurrently for the numbers below n, and fails the test at the first error.
 func (a *ageing) each(what string, n int, f func(ctx context.Context, i int) error) {
-	a.t.Helper()
-	tasks, ctx := errgroup.WithContext(a.t.Context())
+	a.T.Helper()
+	tasks, ctx := errgroup.WithContext(a.T.Context())
 	tasks.SetLimit(ageingWorkers)
 	for i := 0; i < n && ctx.Err() == nil; i++ {
 		tasks.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+			ctx, cancel := context.WithTimeout(ctx, chaoskit.WaitTimeout)
 			defer cancel()
 			if err := f(ctx, i); err != nil {
 				return fmt.Errorf("%s %d: %w", what, i, err)
@@ -189,12 +190,12 @@ func (a *ageing) each(what string, n int, f func(ctx context.Context, i int) err
 			return nil
 		})
 	}
-	testkit.Must(a.t, tasks.Wait())
+	testkit.Must(a.T, tasks.Wait())
 }
 
 // send publishes n messages with a new idempotent publisher, in batches of up to the given number.
 func (a *ageing) send(ctx context.Context, stream string, n, batch int, message func(i int) client.Message) error {
-	p, err := a.cl.NewPublisher(streamOf(stream), client.PublisherConfig{Idempotent: true, MaxBatchRecords: batch})
+	p, err := a.cl.NewPublisher(workload.Stream(stream), client.PublisherConfig{Idempotent: true, MaxBatchRecords: batch})
 	if err != nil {
 		return err
 	}
@@ -211,30 +212,30 @@ func messagesOfSize(size int) func(int) client.Message {
 
 // kafka returns a Kafka client, which the caller must close.
 func (a *ageing) kafka() *kafkatest.Client {
-	return &kafkatest.Client{User: tenant, Token: a.token, Dial: func(ctx context.Context) (net.Conn, error) {
+	return &kafkatest.Client{User: chaoskit.Tenant, Token: a.Token, Dial: func(ctx context.Context) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", a.kafkaAddr)
 	}}
 }
 
 func (a *ageing) expectEqual(what string, got, want any) {
-	a.t.Helper()
+	a.T.Helper()
 	if diff := cmp.Diff(want, got); diff != "" {
-		a.t.Errorf("%s (-want +got):\n%s", what, diff)
+		a.T.Errorf("%s (-want +got):\n%s", what, diff)
 	}
 }
 
 func (a *ageing) expectReason(what string, err error, want string) {
-	a.t.Helper()
+	a.T.Helper()
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Reason != want {
-		a.t.Fatalf("%s: got %v, want the reason %s", what, err, want)
+		a.T.Fatalf("%s: got %v, want the reason %s", what, err, want)
 	}
 }
 
 func (a *ageing) deleteEntry(name admin.Name) {
 	if name == ageingCache {
-		testkit.Must(a.t, a.api.DeleteCache(a.t.Context(), name.CacheName(), admin.StreamCondition{}))
+		testkit.Must(a.T, a.api.DeleteCache(a.T.Context(), name.CacheName(), admin.StreamCondition{}))
 	} else {
-		testkit.Must(a.t, a.api.DeleteStream(a.t.Context(), name))
+		testkit.Must(a.T, a.api.DeleteStream(a.T.Context(), name))
 	}
 }
 
@@ -257,17 +258,17 @@ func (a *ageing) survive() {
 	}
 	a.step("snapshot", a.snapshot)
 	a.step("restart", func() {
-		for _, m := range a.members {
-			m.killMember()
+		for _, m := range a.Members {
+			m.Kill()
 		}
 		a.start()
 		verify()
 	})
-	dir := a.t.TempDir()
+	dir := a.T.TempDir()
 	a.step("backup", func() { a.felix("backup", "create", dir) })
 	a.step("restore", func() {
 		for name := range a.checks {
-			if name != nameOf("postgres") { // its records are backed up with the database
+			if name != chaoskit.AdminName("postgres") { // its records are backed up with the database
 				a.deleteEntry(name)
 			}
 		}
@@ -280,28 +281,28 @@ func (a *ageing) survive() {
 // snapshot publishes until every broker has taken a Raft snapshot of the current state.
 func (a *ageing) snapshot() {
 	const series, stepMiB, mostMiB = "felix_quorum_snapshots_total", 32, 1024
-	before := map[member]float64{}
-	for _, m := range a.members {
+	before := map[chaoskit.Member]float64{}
+	for _, m := range a.Members {
 		before[m] = a.scrape(m)[series]
 	}
 	published := 0
-	for _, m := range a.members {
+	for _, m := range a.Members {
 		for ; a.scrape(m)[series] == before[m]; published += stepMiB {
 			if published >= mostMiB {
-				a.t.Fatalf("broker %s has taken no snapshot after %d MiB of records", m.node(), published)
+				a.T.Fatalf("broker %s has taken no snapshot after %d MiB of records", m.NodeID(), published)
 			}
-			testkit.Must(a.t, a.send(a.t.Context(), "traffic", 4*stepMiB, 1, messagesOfSize(256<<10)))
+			testkit.Must(a.T, a.send(a.T.Context(), "traffic", 4*stepMiB, 1, messagesOfSize(256<<10)))
 		}
 	}
 }
 
 // felix runs a command against the cluster.
 func (a *ageing) felix(args ...string) {
-	ctx, cancel := context.WithTimeout(a.t.Context(), 3*waitTimeout)
+	ctx, cancel := context.WithTimeout(a.T.Context(), 3*chaoskit.WaitTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, a.process(0).felix, args...)
-	cmd.Env = append(os.Environ(), "FELIX_CONTEXT="+filepath.Join(a.dir, "context.yaml"))
+	cmd := exec.CommandContext(ctx, processOf(a.Members[0]).felix, args...)
+	cmd.Env = append(os.Environ(), "FELIX_CONTEXT="+filepath.Join(a.Dir, "context.yaml"))
 	if out, err := cmd.CombinedOutput(); err != nil {
-		a.t.Fatalf("felix %s: %v\n%s", strings.Join(args, " "), err, out[max(0, len(out)-4<<10):])
+		a.T.Fatalf("felix %s: %v\n%s", strings.Join(args, " "), err, out[max(0, len(out)-4<<10):])
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 // One round of churn. It replaces all the producers and groups that a shard can have.
@@ -26,43 +27,43 @@ const walLimit = 512 << 20
 // churn checks that memory, the write-ahead log and the cost of a restart level off. Only the last broker restarts, so a
 // leak accumulates in the first.
 func (a *ageing) churn() {
-	a.create("churn", "Quorum")
+	a.Create("churn", "Quorum")
 	var state, resident, wal, restart []float64
 	for round := range churnRounds {
 		a.churnOnce(round)
 		a.snapshot()
 		var series map[string]float64
 		var last any
-		a.until("the write-ahead log is within its limit", func() bool {
-			series = a.scrape(a.members[0])
+		a.Until("the write-ahead log is within its limit", func() bool {
+			series = a.scrape(a.Members[0])
 			last = series[walSeries]
 			return series[walSeries] > 0 && series[walSeries] <= walLimit
 		}, &last)
 		state, wal = append(state, (series[stateSeries]+series[`felix_memory_used_bytes{purpose="producers"}`])/(1<<20)), append(wal, series[walSeries]/(1<<20))
 		resident = append(resident, series["process_resident_memory_bytes"]/(1<<20))
-		a.members[2].killMember()
+		a.Members[2].Kill()
 		a.start()
-		restart = append(restart, a.scrape(a.members[2])[cpuSeries]) // unlike elapsed time, hardly depends on the host's load
+		restart = append(restart, a.scrape(a.Members[2])[cpuSeries]) // unlike elapsed time, hardly depends on the host's load
 	}
 	a.expectLevel("state and producers in MiB", state, 1.02)
 	a.expectLevel("resident memory in MiB", resident, 1.15)
-	a.t.Logf("write-ahead log in MiB, by round: %.0f", wal)
+	a.T.Logf("write-ahead log in MiB, by round: %.0f", wal)
 	a.expectLevel("CPU seconds of a restart", restart, 1.25)
 }
 
 // expectLevel fails if each of the last three samples exceeds the peak of the first half by more than a factor. Single
 // samples vary with the cycles of the garbage collector.
 func (a *ageing) expectLevel(what string, samples []float64, factor float64) {
-	a.t.Helper()
-	a.t.Logf("%s, by round: %.2f", what, samples)
+	a.T.Helper()
+	a.T.Logf("%s, by round: %.2f", what, samples)
 	got, most := slices.Min(samples[len(samples)-3:]), factor*slices.Max(samples[:len(samples)/2])
 	if got <= 0 || got > most {
-		a.t.Errorf("%s in the last rounds: got at least %.2f, want more than 0 and at most %.2f", what, got, most)
+		a.T.Errorf("%s in the last rounds: got at least %.2f, want more than 0 and at most %.2f", what, got, most)
 	}
 }
 
 func (a *ageing) churnOnce(round int) {
-	stream := streamOf("churn")
+	stream := workload.Stream("churn")
 	a.each("publisher", churnPublishers, func(ctx context.Context, _ int) error { return a.send(ctx, "churn", 1, 1, messagesOfSize(16)) })
 	a.each("group", churnGroups, func(ctx context.Context, i int) error {
 		g := a.cl.Group(stream, fmt.Sprint(round, "-", i))
@@ -76,7 +77,7 @@ func (a *ageing) churnOnce(round int) {
 	})
 	end := a.shards("churn")[0].NextOffset
 	for before := end - churnTrims + 1; before <= end; before++ {
-		_, err := a.cl.Trim(a.t.Context(), stream, client.Trim{Before: before})
-		testkit.Must(a.t, err)
+		_, err := a.cl.Trim(a.T.Context(), stream, client.Trim{Before: before})
+		testkit.Must(a.T, err)
 	}
 }

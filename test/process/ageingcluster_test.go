@@ -16,6 +16,8 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/chaoskit"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 // The steps of the ageing test that fill the catalog and other structures of a whole broker. Their numbers are the
@@ -41,11 +43,11 @@ func newOtherTenant(t *testing.T) (keys string, mint func(subject string) (strin
 
 func (a *ageing) fillTokenCaches() {
 	const valid, rejected = 4200, 1100
-	_, mintUnknown := newOtherTenant(a.t)
+	_, mintUnknown := newOtherTenant(a.T)
 	list := func(ctx context.Context, mint func(string) (string, error), i int) error {
 		token, err := mint(strconv.Itoa(i))
 		if err == nil {
-			_, err = (&admin.Client{BaseURL: a.api.BaseURL, HTTP: a.api.HTTP, Token: token}).Streams(ctx, otherTenant, namespace)
+			_, err = (&admin.Client{BaseURL: a.api.BaseURL, HTTP: a.api.HTTP, Token: token}).Streams(ctx, otherTenant, workload.Namespace)
 		}
 		return err
 	}
@@ -62,23 +64,23 @@ func (a *ageing) fillTokenCaches() {
 func (a *ageing) fillTerms() {
 	const terms = 1040
 	for i := range terms {
-		testkit.Must(a.t, a.administer(func(ctx context.Context, _ *admin.Client) error {
-			return a.api.TransferLeader(ctx, 1, a.members[(i+1)%2].node(), "")
+		testkit.Must(a.T, a.Administer(func(ctx context.Context, _ *admin.Client) error {
+			return a.api.TransferLeader(ctx, 1, a.Members[(i+1)%2].NodeID(), "")
 		}))
 	}
-	status, err := a.status()
-	testkit.Must(a.t, err)
+	status, err := a.Status()
+	testkit.Must(a.T, err)
 	if got := status.Groups[1].Term; got <= 1024 {
-		a.t.Errorf("term after %d transfers: got %d, want more than 1024", terms, got)
+		a.T.Errorf("term after %d transfers: got %d, want more than 1024", terms, got)
 	}
 }
 
 func (a *ageing) historyBytes(structure string) float64 {
-	return a.scrape(a.members[0])[`felix_history_bytes{structure="`+structure+`"}`]
+	return a.scrape(a.Members[0])[`felix_history_bytes{structure="`+structure+`"}`]
 }
 
 func (a *ageing) createMemoryStream(ctx context.Context, name string) error {
-	_, _, err := a.api.CreateStream(ctx, admin.StreamSpec{Name: nameOf(name), Durability: "Memory"}, "")
+	_, _, err := a.api.CreateStream(ctx, admin.StreamSpec{Name: chaoskit.AdminName(name), Durability: "Memory"}, "")
 	return err
 }
 
@@ -86,31 +88,31 @@ func (a *ageing) fillTombstones() {
 	sizesAfter := func(first, n int) []float64 {
 		a.each("create and delete stream", n, func(ctx context.Context, i int) error {
 			name := fmt.Sprintf("deleted%05d", first+i)
-			return errors.Join(a.createMemoryStream(ctx, name), a.api.DeleteStream(ctx, nameOf(name)))
+			return errors.Join(a.createMemoryStream(ctx, name), a.api.DeleteStream(ctx, chaoskit.AdminName(name)))
 		})
 		return []float64{a.historyBytes("tombstones"), a.historyBytes("deleted_incarnations")}
 	}
 	atLimit := sizesAfter(0, 10_000)
 	a.expectEqual("size of tombstones and deleted incarnations beyond their limits", sizesAfter(10_000, 50), atLimit)
 	if got := min(atLimit[0], atLimit[1]); got < 512<<10 {
-		a.t.Errorf("size of tombstones or deleted incarnations: got %.0f, want at least 512 KiB", got)
+		a.T.Errorf("size of tombstones or deleted incarnations: got %.0f, want at least 512 KiB", got)
 	}
 }
 
 func (a *ageing) fillShardHistory() {
-	a.create("grown", "Quorum")
+	a.Create("grown", "Quorum")
 	for n := uint32(2); n <= 256; n++ {
-		_, err := a.api.UpdateStream(a.t.Context(), nameOf("grown"), admin.StreamChange{Shards: &n})
-		testkit.Must(a.t, err)
+		_, err := a.api.UpdateStream(a.T.Context(), chaoskit.AdminName("grown"), admin.StreamChange{Shards: &n})
+		testkit.Must(a.T, err)
 	}
-	a.checks[nameOf("grown")] = func() { a.expectEqual("shards after 255 additions", len(a.shards("grown")), 256) }
+	a.checks[chaoskit.AdminName("grown")] = func() { a.expectEqual("shards after 255 additions", len(a.shards("grown")), 256) }
 }
 
 // fillMetricSeries relies on the groups of fillGroups.
 func (a *ageing) fillMetricSeries() {
 	a.each("create stream", 500, func(ctx context.Context, i int) error { return a.createMemoryStream(ctx, "idle"+strconv.Itoa(i)) })
 	counts := map[string]int{}
-	for series := range a.scrape(a.leader("groups", 0)) {
+	for series := range a.scrape(a.Leader("groups", 0)) {
 		name, _, _ := strings.Cut(series, "{")
 		counts[name]++
 	}

@@ -15,6 +15,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/chaoskit"
 	"felix.dev/felix/internal/testkit/kafkatest"
 )
 
@@ -23,23 +24,23 @@ import (
 // fillRemovedBrokers adds and removes new instances of the spare broker.
 func (a *ageing) fillRemovedBrokers() {
 	const limit = 256
-	node := a.spare.node()
+	node := a.spare.NodeID()
 	var sizes []float64
 	for range limit + 4 {
-		a.spare.startMember()
-		a.until("the spare broker has joined", func() bool {
-			s, err := a.status()
+		a.spare.Spawn()
+		a.Until("the spare broker has joined", func() bool {
+			s, err := a.Status()
 			return err == nil && slices.ContainsFunc(s.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node })
 		})
-		testkit.Must(a.t, a.api.DrainBroker(a.t.Context(), node, ""))
-		a.untilDrained(a.spare)
-		a.spare.killMember()
-		testkit.Must(a.t, a.api.RemoveBroker(a.t.Context(), node, false, ""))
-		a.spare.wipe()
+		testkit.Must(a.T, a.api.DrainBroker(a.T.Context(), node, ""))
+		a.UntilDrained(a.spare)
+		a.spare.Kill()
+		testkit.Must(a.T, a.api.RemoveBroker(a.T.Context(), node, false, ""))
+		testkit.Must(a.T, a.spare.Wipe())
 		sizes = append(sizes, a.historyBytes("removed_brokers"))
 	}
 	a.expectEqual("removals that made the history grow", len(slices.Compact(sizes)), limit)
-	a.untilSettled()
+	a.UntilSettled()
 }
 
 // joinKafkaGroup joins as a static member with the longest session.
@@ -62,7 +63,7 @@ func joinKafkaGroup(ctx context.Context, c *kafkatest.Client, group, instance st
 func (a *ageing) fillKafkaGroup() {
 	const limit, group = 10_000, "large"
 	token, err := a.mint("consumer")
-	testkit.Must(a.t, err)
+	testkit.Must(a.T, err)
 	join := func(ctx context.Context, instance int, wait time.Duration) error {
 		c := a.kafka()
 		c.User, c.Token = otherTenant, token
@@ -82,14 +83,14 @@ func (a *ageing) fillKafkaGroup() {
 			}
 			return nil
 		})
-		described, err := kafkatest.Call[*kmsg.DescribeGroupsResponse](a.t.Context(), c, &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{group}})
+		described, err := kafkatest.Call[*kmsg.DescribeGroupsResponse](a.T.Context(), c, &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{group}})
 		c.Close()
-		testkit.Must(a.t, err)
-		testkit.Must(a.t, kerr.ErrorForCode(described.Groups[0].ErrorCode))
+		testkit.Must(a.T, err)
+		testkit.Must(a.T, kerr.ErrorForCode(described.Groups[0].ErrorCode))
 		members, sent = len(described.Groups[0].Members), sent+limit-members
 	}
 	a.expectEqual("members of the large Kafka group", members, limit)
-	a.expectEqual("join of a further member", join(a.t.Context(), sent, waitTimeout), error(kerr.GroupMaxSizeReached))
+	a.expectEqual("join of a further member", join(a.T.Context(), sent, chaoskit.WaitTimeout), error(kerr.GroupMaxSizeReached))
 }
 
 // fillKafkaMembers joins groups with large assignments until the catalog stores no more for the tenant.
@@ -113,6 +114,6 @@ func (a *ageing) fillKafkaMembers() {
 		return kerr.ErrorForCode(synced.ErrorCode)
 	})
 	if got := a.historyBytes("kafka_members"); got < limit-2*assignmentBytes || got > limit {
-		a.t.Errorf("stored Kafka members: got %.0f bytes, want just below %d", got, limit)
+		a.T.Errorf("stored Kafka members: got %.0f bytes, want just below %d", got, limit)
 	}
 }

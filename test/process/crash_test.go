@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/history"
 )
 
 func TestMain(m *testing.M) {
@@ -51,14 +52,14 @@ func (l *load) runFor(rng *rand.Rand, least, most time.Duration) {
 // awaitProgress waits until the subscribers and every shard's publishers have reached the broker.
 func (l *load) awaitProgress() {
 	l.t.Helper()
-	acks, seen := map[shardID]int{}, map[*subscriber]uint64{}
+	acks, seen := map[history.Shard]int{}, map[*subscriber]uint64{}
 	for at, k := range l.ledgers {
 		acks[at] = k.acknowledged()
 	}
 	for _, f := range l.followers {
 		seen[f] = f.next.Load()
 	}
-	l.p.until("publishers and readers have found the broker", func() bool {
+	testkit.Eventually(l.t, "publishers and readers have found the broker", func() bool {
 		for at, k := range l.ledgers {
 			if k.acknowledged() == acks[at] {
 				return l.ctx.Err() != nil
@@ -81,18 +82,18 @@ const overlap = 1_000
 func TestKillUnderLoad(t *testing.T) {
 	t.Parallel()
 	rng := testkit.Rand(t)
-	p := newProcess(t)
-	p.start()
+	p := newStandalone(t)
+	p.serve()
 	l := startLoad(p, rng)
-	verified := map[shardID]uint64{}
+	verified := map[history.Shard]uint64{}
 	n := rounds(t)
 	for round := range n {
 		if rng.IntN(5) > 0 { // otherwise kill it while the clients are still reconnecting
 			l.awaitProgress()
 		}
 		l.runFor(rng, 0, 400*time.Millisecond)
-		p.kill()
-		acked := map[shardID]uint64{}
+		p.Kill()
+		acked := map[history.Shard]uint64{}
 		for at, k := range l.ledgers {
 			acked[at] = k.ackedEnd()
 		}
@@ -101,10 +102,10 @@ func TestKillUnderLoad(t *testing.T) {
 			p.startAndKill(time.Duration(rng.Int64N(int64(40 * time.Millisecond))))
 			p.inspect(false)
 		}
-		p.start()
+		p.serve()
 		for _, s := range streams {
 			for i, shard := range p.shards(s.name) {
-				at := shardID{s.name, uint32(i)}
+				at := history.Shard{Stream: s.name, Number: uint32(i)}
 				if shard.NextOffset < acked[at] || shard.Error != "" {
 					t.Fatalf("round %d: %s goes to %d after the restart, %d was acknowledged before it (%s)",
 						round, at, shard.NextOffset, acked[at]-1, shard.Error)
@@ -136,16 +137,16 @@ func TestKillUnderLoad(t *testing.T) {
 func TestTerminateUnderLoad(t *testing.T) {
 	t.Parallel()
 	rng := testkit.Rand(t)
-	p := newProcess(t)
+	p := newStandalone(t)
 	p.idle = 30 * time.Second // no broker crashes here, so silence only means a busy host
-	p.start()
+	p.serve()
 	l := startLoad(p, rng)
 	for range max(3, rounds(t)/10) {
 		l.awaitProgress()
 		l.runFor(rng, 0, 400*time.Millisecond)
 		p.terminate()
 		p.inspect(true)
-		p.start()
+		p.serve()
 		l.life.Add(1)
 	}
 	l.awaitProgress()
@@ -164,8 +165,8 @@ func TestTerminateUnderLoad(t *testing.T) {
 func TestPauseUnderLoad(t *testing.T) {
 	t.Parallel()
 	rng := testkit.Rand(t)
-	p := newProcess(t)
-	p.start()
+	p := newStandalone(t)
+	p.serve()
 	l := startLoad(p, rng)
 	for _, pause := range []time.Duration{50 * time.Millisecond, 500 * time.Millisecond, 2500 * time.Millisecond} {
 		l.awaitProgress()
@@ -176,9 +177,9 @@ func TestPauseUnderLoad(t *testing.T) {
 	l.awaitProgress()
 	p.signal(syscall.SIGSTOP)
 	l.runFor(rng, 50*time.Millisecond, 60*time.Millisecond)
-	p.kill()
+	p.Kill()
 	p.inspect(false)
-	p.start()
+	p.serve()
 	l.awaitProgress()
 	l.quiesce()
 	p.terminate()

@@ -16,6 +16,9 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/history"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 // The streams of every test. Their limits are small, so that segments roll and are trimmed constantly.
@@ -45,7 +48,7 @@ var streams = []struct {
 type load struct {
 	t       *testing.T
 	p       *process
-	ledgers map[shardID]*ledger
+	ledgers map[history.Shard]*ledger
 
 	ctx        context.Context // canceled on a violation or at the end of the test
 	fail       context.CancelCauseFunc
@@ -60,21 +63,21 @@ type load struct {
 
 	mu sync.Mutex
 	// complete has the record count of each source whose records were all acknowledged. It is guarded by mu.
-	complete map[shardID]map[uint32]uint64
+	complete map[history.Shard]map[uint32]uint64
 }
 
 // startLoad creates the streams and starts the publishers and subscribers.
 func startLoad(p *process, rng *rand.Rand) *load {
 	p.t.Helper()
-	l := &load{t: p.t, p: p, ledgers: map[shardID]*ledger{}, quit: make(chan struct{}), complete: map[shardID]map[uint32]uint64{}}
+	l := &load{t: p.t, p: p, ledgers: map[history.Shard]*ledger{}, quit: make(chan struct{}), complete: map[history.Shard]map[uint32]uint64{}}
 	ctx, cancel := context.WithCancelCause(p.t.Context())
 	l.ctx, l.fail = ctx, cancel
 	l.life.Store(1)
 	for _, s := range streams {
-		p.create(s.name, s.change)
+		p.c.Create(s.name, "", s.change)
 		for i := range s.shards {
-			at := shardID{s.name, i}
-			l.ledgers[at] = newLedger(at, s.name == streamMem)
+			at := history.Shard{Stream: s.name, Number: i}
+			l.ledgers[at] = newLedger(at)
 			l.complete[at] = map[uint32]uint64{}
 		}
 	}
@@ -105,7 +108,7 @@ func startLoad(p *process, rng *rand.Rand) *load {
 
 // sent is a publish in flight.
 type sent struct {
-	id      id
+	id      history.ID
 	ledger  *ledger
 	life    int64 // the value of load.life when it was sent
 	pending *client.Pending
@@ -115,7 +118,7 @@ type sent struct {
 func (l *load) publish(name string, how client.PublisherConfig, burst int, keys bool, rng *rand.Rand) {
 	l.t.Helper()
 	c := l.p.dial()
-	pub, err := c.NewPublisher(client.Stream{Namespace: namespace, Name: name}, how)
+	pub, err := c.NewPublisher(workload.Stream(name), how)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -146,8 +149,8 @@ func (l *load) publish(name string, how client.PublisherConfig, burst int, keys 
 					shard = wire.ShardOf(m.Key, true, 2, wire.RoutingModulo)
 				}
 				numbers[shard]++
-				s := sent{id: id{sources[shard], numbers[shard]}, ledger: l.ledgers[shardID{name, shard}], life: life}
-				m.Payload = s.id.payload(recordHead + rng.IntN(600))
+				s := sent{id: history.ID{Source: sources[shard], Number: numbers[shard]}, ledger: l.ledgers[history.Shard{Stream: name, Number: shard}], life: life}
+				m.Payload = s.id.Payload(history.Head + rng.IntN(600))
 				if s.pending, err = pub.Publish(l.ctx, m); err != nil {
 					if !l.recordOutcome(s, client.Receipt{}, err, how) {
 						return
@@ -175,21 +178,19 @@ func (l *load) recordOutcome(s sent, r client.Receipt, err error, how client.Pub
 	case l.ctx.Err() != nil:
 		return false
 	case err == nil && !r.HasOffset:
-		err = fmt.Errorf("%s: %s was acknowledged without an offset", s.ledger.shardID, s.id)
+		err = fmt.Errorf("%s: %s was acknowledged without an offset", s.ledger.Shard, s.id)
 	case err == nil:
 		err = s.ledger.ack(s.id, r.Offset)
 	case how.Idempotent:
 		// An idempotent publisher retries for longer than any outage in these tests.
-		err = fmt.Errorf("%s: %s of an idempotent publisher: %w", s.ledger.shardID, s.id, err)
+		err = fmt.Errorf("%s: %s of an idempotent publisher: %w", s.ledger.Shard, s.id, err)
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		err = s.ledger.settle(s.id, unknown)
+		err = s.ledger.settle(s.id, history.Unknown)
 	case errors.Is(err, client.ErrRetryable):
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.CodeDraining {
 			l.draining.Store(s.life)
 		}
-		err = s.ledger.settle(s.id, refused)
-	case isConnectError(err):
-		err = s.ledger.settle(s.id, refused)
+		err = s.ledger.settle(s.id, history.Refused)
 	}
 	if err != nil {
 		l.fail(err)
@@ -207,7 +208,7 @@ func (l *load) finish(name string, sources [2]uint32, numbers [2]uint64, how cli
 	defer l.mu.Unlock()
 	for shard, n := range numbers {
 		if n > 0 {
-			l.complete[shardID{name, uint32(shard)}][sources[shard]] = n
+			l.complete[history.Shard{Stream: name, Number: uint32(shard)}][sources[shard]] = n
 		}
 	}
 }
@@ -225,11 +226,11 @@ func (l *load) check() {
 func (l *load) quiesce() {
 	l.t.Helper()
 	close(l.quit)
-	l.wait("the publishers have their last answers", &l.publishing)
+	l.p.c.Wait("the publishers have their last answers", &l.publishing)
 	l.check()
 	for _, s := range streams {
 		for i, shard := range l.p.shards(s.name) {
-			at := shardID{s.name, uint32(i)}
+			at := history.Shard{Stream: s.name, Number: uint32(i)}
 			if end := l.ledgers[at].ackedEnd(); end > shard.NextOffset {
 				l.t.Errorf("%s ends at %d, %d was acknowledged", at, shard.NextOffset, end-1)
 			}
@@ -240,7 +241,7 @@ func (l *load) quiesce() {
 			}
 		}
 	}
-	l.p.until("the readers have read to the end", func() bool {
+	testkit.Eventually(l.t, "the readers have read to the end", func() bool {
 		for _, f := range l.followers {
 			if f.next.Load() < f.target.Load() {
 				return l.ctx.Err() != nil
@@ -251,7 +252,7 @@ func (l *load) quiesce() {
 	l.check()
 	for _, s := range streams {
 		for i, shard := range l.p.shards(s.name) {
-			at := shardID{s.name, uint32(i)}
+			at := history.Shard{Stream: s.name, Number: uint32(i)}
 			l.readBack(at, shard.OldestOffset, shard.NextOffset)
 			complete := l.complete[at]
 			if s.name == streamKept { // subscribers may have missed records that retention removed
@@ -268,7 +269,7 @@ func (l *load) quiesce() {
 		}
 	}
 	l.fail(nil)
-	l.wait("the readers have ended", &l.reading)
+	l.p.c.Wait("the readers have ended", &l.reading)
 }
 
 // behind lists the subscribers that have not reached their target.
@@ -280,19 +281,4 @@ func (l *load) behind() string {
 		}
 	}
 	return "readers behind: " + strings.Join(names, ", ")
-}
-
-// wait waits for wg for up to waitTimeout.
-func (l *load) wait(what string, wg *sync.WaitGroup) {
-	l.t.Helper()
-	done := make(chan struct{})
-	go func() {
-		wg.Wait()
-		close(done)
-	}()
-	select {
-	case <-done:
-	case <-time.After(waitTimeout):
-		l.t.Fatalf("not within %s: %s", waitTimeout, what)
-	}
 }

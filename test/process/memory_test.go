@@ -12,7 +12,7 @@ import (
 // peakMemory returns the peak resident memory of the process, in bytes.
 func peakMemory(t *testing.T, p *process) int64 {
 	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
 	if err != nil {
 		t.Skip(err)
 	}

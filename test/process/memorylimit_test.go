@@ -24,6 +24,8 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/chaoskit"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 const (
@@ -64,25 +66,24 @@ func runOverload(t *testing.T, brokers int, duration time.Duration) {
 	var cgroups []*memoryCgroup
 	for _, cfg := range configs {
 		g := newMemoryCgroup(t, cgroupBytes)
-		p := c.newMember(cfg)
-		p.launcher = g.launcher()
-		c.members, cgroups = append(c.members, p), append(cgroups, g)
+		p := newMember(c, cfg, g.launcher()...)
+		c.Members, cgroups = append(c.Members, p), append(cgroups, g)
 	}
 	requireAlive := func(when string) {
 		t.Helper()
 		for i, g := range cgroups {
-			if exited, err := c.members[i].exitStatus(); exited || g.oomKills(t) > 0 {
-				t.Fatalf("%s: broker %s has exited (%v) with %d OOM kills", when, c.members[i].node(), err, g.oomKills(t))
+			if exited, err := c.Members[i].ExitStatus(); exited || g.oomKills(t) > 0 {
+				t.Fatalf("%s: broker %s has exited (%v) with %d OOM kills", when, c.Members[i].NodeID(), err, g.oomKills(t))
 			}
 		}
-		for i, m := range c.members {
-			t.Logf("%s: broker %s peaked at %d MiB resident", when, m.node(), peakMemory(t, c.process(i))>>20)
+		for i, m := range c.Members {
+			t.Logf("%s: broker %s peaked at %d MiB resident", when, m.NodeID(), peakMemory(t, processOf(c.Members[i]))>>20)
 		}
 	}
-	o := &overload{cluster: c, durabilities: []string{"Durable"}, outcomes: map[string]int{}, records: map[string]map[uint64]storedRecord{}, keys: map[string][]int{}}
-	c.startAll()
+	o := &overload{Cluster: c, durabilities: []string{"Durable"}, outcomes: map[string]int{}, records: map[string]map[uint64]storedRecord{}, keys: map[string][]int{}}
+	c.StartAll()
 	if brokers > 1 {
-		c.untilInSync()
+		c.UntilInSync()
 		o.durabilities = append(o.durabilities, "Quorum")
 	}
 	o.prepare()
@@ -97,17 +98,17 @@ func runOverload(t *testing.T, brokers int, duration time.Duration) {
 		}
 	}
 
-	for _, m := range c.members {
-		m.killMember()
+	for _, m := range c.Members {
+		m.Kill()
 	}
-	c.startAll()
+	c.StartAll()
 	o.verify()
 	requireAlive("restart")
 }
 
 // overload drives every kind of memory use at once, and remembers what the brokers acknowledged.
 type overload struct {
-	*cluster
+	*chaoskit.Cluster
 	durabilities []string
 
 	mu       sync.Mutex
@@ -129,17 +130,17 @@ func (o *overload) durability(i int) string { return o.durabilities[i%len(o.dura
 
 func (o *overload) prepare() {
 	for i := range overloadCaches {
-		_, _, err := o.anyHTTP().CreateCache(o.t.Context(), admin.CacheSpec{CacheName: nameOf(overloadCache(i)).CacheName(), Durability: o.durability(i)}, "")
-		testkit.Must(o.t, err)
+		_, _, err := o.AnyAdmin().CreateCache(o.T.Context(), admin.CacheSpec{CacheName: chaoskit.AdminName(overloadCache(i)).CacheName(), Durability: o.durability(i)}, "")
+		testkit.Must(o.T, err)
 	}
 	for _, durability := range o.durabilities {
 		for _, name := range []string{"small" + durability, "large" + durability} {
-			o.create(name, durability, func(s *admin.StreamSpec) { s.Retention.MaxBytes = 16 << 30 })
+			o.Create(name, durability, func(s *admin.StreamSpec) { s.Retention.MaxBytes = 16 << 30 })
 			o.records[name] = map[uint64]storedRecord{}
 		}
 	}
-	o.create("wide", "Memory", func(s *admin.StreamSpec) { s.Shards = 32 })
-	o.create("idle", "Memory")
+	o.Create("wide", "Memory", func(s *admin.StreamSpec) { s.Shards = 32 })
+	o.Create("idle", "Memory")
 }
 
 // note counts the result of a request and reports whether it succeeded. A failure must be a refusal that the client
@@ -167,9 +168,9 @@ func (o *overload) note(ctx context.Context, kind string, err error) bool {
 	defer o.mu.Unlock()
 	outcome := kind + ": " + result
 	if o.outcomes[outcome]++; o.outcomes[outcome] == 1 && err != nil {
-		o.t.Logf("first %s: %v", outcome, err)
+		o.T.Logf("first %s: %v", outcome, err)
 		if result == "unexpected error" {
-			o.t.Fail()
+			o.T.Fail()
 		}
 	}
 	return err == nil
@@ -189,7 +190,7 @@ func patient(cfg *client.Config) {
 }
 
 func (o *overload) client(i int) *client.Client {
-	return o.dial(o.members[i%len(o.members)], patient, func(cfg *client.Config) {
+	return o.Dial(o.Members[i%len(o.Members)], patient, func(cfg *client.Config) {
 		cfg.RequestTimeout = 5 * time.Second
 		if i%2 == 1 {
 			cfg.Transport = "tcp"
@@ -212,19 +213,19 @@ func (o *overload) run(duration time.Duration) {
 	add(len(o.durabilities), o.publishSmall)
 	add(4, o.publishLarge)
 	add(overloadReplays, o.replay)
-	ctx, cancel := context.WithCancel(o.t.Context())
+	ctx, cancel := context.WithCancel(o.T.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
 	for _, work := range workers {
 		running.Go(func() { work(ctx) })
 	}
-	for began := time.Now(); o.count(cacheRefused) == 0 && time.Since(began) < waitTimeout; {
+	for began := time.Now(); o.count(cacheRefused) == 0 && time.Since(began) < chaoskit.WaitTimeout; {
 		time.Sleep(100 * time.Millisecond)
 	}
 	time.Sleep(duration)
-	for _, m := range o.members {
-		o.logMemory(m)
+	for _, m := range o.Members {
+		logMemory(o.Cluster, m)
 	}
 }
 
@@ -235,14 +236,14 @@ func (o *overload) count(outcome string) int {
 }
 
 // logMemory logs a broker's memory by purpose, and the runtime's figures for comparison.
-func (c *cluster) logMemory(m member) {
-	api := c.http(m)
-	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, api.BaseURL+"/metrics", nil)
-	testkit.Must(c.t, err)
+func logMemory(c *chaoskit.Cluster, m chaoskit.Member) {
+	api := c.Admin(m)
+	req, err := http.NewRequestWithContext(c.T.Context(), http.MethodGet, api.BaseURL+"/metrics", nil)
+	testkit.Must(c.T, err)
 	req.Header.Set("Authorization", "Bearer "+api.Token)
 	resp, err := api.HTTP.Do(req)
 	if err != nil {
-		c.t.Errorf("broker %s does not respond: %v", m.node(), err)
+		c.T.Errorf("broker %s does not respond: %v", m.NodeID(), err)
 		return
 	}
 	defer resp.Body.Close()
@@ -250,11 +251,11 @@ func (c *cluster) logMemory(m member) {
 	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
 		if match := memorySeries.FindStringSubmatch(lines.Text()); match != nil {
 			n, err := strconv.ParseFloat(match[3], 64)
-			testkit.Must(c.t, err)
+			testkit.Must(c.T, err)
 			figures = append(figures, fmt.Sprintf("%s %.0f", match[1]+match[2], n/(1<<20)))
 		}
 	}
-	c.t.Logf("broker %s, in MiB: %s", m.node(), strings.Join(figures, ", "))
+	c.T.Logf("broker %s, in MiB: %s", m.NodeID(), strings.Join(figures, ", "))
 }
 
 var memorySeries = regexp.MustCompile(`^(?:felix_memory_used_bytes\{purpose="(\w+)"\}|go_memstats_(heap_alloc|next_gc|stack_sys)_bytes) (\S+)$`)
@@ -264,7 +265,7 @@ func (o *overload) fillCache(ctx context.Context, cl *client.Client, worker int)
 	name := overloadCache(worker)
 	var keys []int
 	put := func(kind string, key int) bool {
-		_, err := cl.Cache(namespace, name).Put(ctx, strconv.Itoa(key), filled(key, overloadValueBytes), 0)
+		_, err := cl.Cache(workload.Namespace, name).Put(ctx, strconv.Itoa(key), filled(key, overloadValueBytes), 0)
 		return o.note(ctx, kind, err)
 	}
 	for key := 0; ctx.Err() == nil; key++ {
@@ -286,7 +287,7 @@ func (o *overload) fillCache(ctx context.Context, cl *client.Client, worker int)
 func (o *overload) fillRings(ctx context.Context, cl *client.Client, _ int) {
 	payload := filled(0, 512<<10)
 	for i := 0; ctx.Err() == nil; i++ {
-		_, err := cl.Publish(ctx, streamOf("wide"), client.Message{Key: []byte(strconv.Itoa(i)), Payload: payload})
+		_, err := cl.Publish(ctx, workload.Stream("wide"), client.Message{Key: []byte(strconv.Itoa(i)), Payload: payload})
 		o.note(ctx, "ring record", err)
 		pauseFor(ctx, 10*time.Millisecond)
 	}
@@ -294,15 +295,15 @@ func (o *overload) fillRings(ctx context.Context, cl *client.Client, _ int) {
 
 func (o *overload) createShards(ctx context.Context, cl *client.Client, _ int) {
 	for i := 0; i < overloadStreams && ctx.Err() == nil; i++ {
-		spec := admin.StreamSpec{Name: nameOf("shards" + strconv.Itoa(i)), Durability: "Memory", Shards: 32}
+		spec := admin.StreamSpec{Name: chaoskit.AdminName("shards" + strconv.Itoa(i)), Durability: "Memory", Shards: 32}
 		if i%4 == 3 {
 			spec.Durability = o.durability(i / 4)
 		}
-		if _, _, err := o.anyHTTP().CreateStream(ctx, spec, ""); !o.note(ctx, "create stream", err) {
+		if _, _, err := o.AnyAdmin().CreateStream(ctx, spec, ""); !o.note(ctx, "create stream", err) {
 			continue
 		}
 		for key := range 16 {
-			_, err := cl.Publish(ctx, streamOf(spec.Stream), client.Message{Key: []byte(strconv.Itoa(key)), Payload: filled(key, 4<<10)})
+			_, err := cl.Publish(ctx, workload.Stream(spec.Stream), client.Message{Key: []byte(strconv.Itoa(key)), Payload: filled(key, 4<<10)})
 			o.note(ctx, "shard record", err)
 		}
 	}
@@ -313,7 +314,7 @@ func (o *overload) connect(ctx context.Context, _ *client.Client, worker int) {
 	var closing sync.WaitGroup
 	defer closing.Wait()
 	for i := 0; i < overloadConnections/4 && ctx.Err() == nil; i++ {
-		cfg := o.clientConfig(o.members[(worker+i)%len(o.members)])
+		cfg := o.ClientConfig(o.Members[(worker+i)%len(o.Members)])
 		patient(&cfg)
 		cl, err := client.Dial(ctx, cfg)
 		if !o.note(ctx, "connect", err) {
@@ -321,7 +322,7 @@ func (o *overload) connect(ctx context.Context, _ *client.Client, worker int) {
 			continue
 		}
 		closing.Go(func() {
-			_, err := cl.Subscribe(ctx, streamOf("idle"), client.SubscribeConfig{})
+			_, err := cl.Subscribe(ctx, workload.Stream("idle"), client.SubscribeConfig{})
 			o.note(ctx, "subscribe", err)
 			<-ctx.Done()
 			_ = cl.Close() // the broker may have closed the connection
@@ -331,13 +332,13 @@ func (o *overload) connect(ctx context.Context, _ *client.Client, worker int) {
 
 // publish stores one record and remembers it if it is acknowledged. It returns the number of such records in the stream.
 func (o *overload) publish(ctx context.Context, cl *client.Client, kind, stream string, r storedRecord) int {
-	receipt, err := cl.Publish(ctx, streamOf(stream), client.Message{Payload: filled(r.id, r.size)})
+	receipt, err := cl.Publish(ctx, workload.Stream(stream), client.Message{Payload: filled(r.id, r.size)})
 	acknowledged := o.note(ctx, kind, err)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if acknowledged {
 		if other, used := o.records[stream][receipt.Offset]; used || !receipt.HasOffset {
-			o.t.Errorf("%s: record %d has the receipt %+v, as has record %d", stream, r.id, receipt, other.id)
+			o.T.Errorf("%s: record %d has the receipt %+v, as has record %d", stream, r.id, receipt, other.id)
 		}
 		o.records[stream][receipt.Offset] = r
 	}
@@ -361,7 +362,7 @@ func (o *overload) publishLarge(ctx context.Context, cl *client.Client, worker i
 // replay reads the large records slowly, and starts again after an error.
 func (o *overload) replay(ctx context.Context, cl *client.Client, worker int) {
 	for pauseFor(ctx, time.Duration(worker)*250*time.Millisecond); ctx.Err() == nil; pauseFor(ctx, time.Second) {
-		sub, err := cl.Subscribe(ctx, streamOf("large"+o.durability(worker)), client.SubscribeConfig{Start: client.Earliest()})
+		sub, err := cl.Subscribe(ctx, workload.Stream("large"+o.durability(worker)), client.SubscribeConfig{Start: client.Earliest()})
 		if !o.note(ctx, "replay subscribe", err) {
 			continue
 		}
@@ -375,35 +376,35 @@ func (o *overload) replay(ctx context.Context, cl *client.Client, worker int) {
 
 // verify reads every acknowledged record and key, and checks that deleting a cache lets writes resume.
 func (o *overload) verify() {
-	ctx, cancel := context.WithTimeout(o.t.Context(), 2*waitTimeout)
+	ctx, cancel := context.WithTimeout(o.T.Context(), 2*chaoskit.WaitTimeout)
 	defer cancel()
-	cl := o.dial(o.members[0], patient)
+	cl := o.Dial(o.Members[0], patient)
 	for stream, records := range o.records {
-		sub, err := o.attach(ctx, cl, stream, client.SubscribeConfig{Start: client.Earliest()})
-		testkit.Must(o.t, err)
+		sub, err := o.Attach(ctx, cl, stream, client.SubscribeConfig{Start: client.Earliest()})
+		testkit.Must(o.T, err)
 		for len(records) > 0 {
 			e, err := sub.Next(ctx)
 			if err != nil {
-				o.t.Fatalf("%s: %d acknowledged records are missing: %v", stream, len(records), err)
+				o.T.Fatalf("%s: %d acknowledged records are missing: %v", stream, len(records), err)
 			}
 			if r, ok := records[e.Offset]; ok && !bytes.Equal(e.Payload, filled(r.id, r.size)) {
-				o.t.Errorf("%s: offset %d has %.16q, want record %d", stream, e.Offset, e.Payload, r.id)
+				o.T.Errorf("%s: offset %d has %.16q, want record %d", stream, e.Offset, e.Payload, r.id)
 			}
 			delete(records, e.Offset)
 		}
-		testkit.Must(o.t, sub.Close())
+		testkit.Must(o.T, sub.Close())
 	}
 	for name, keys := range o.keys {
 		for _, key := range keys {
-			e, _, err := cl.Cache(namespace, name).Get(ctx, strconv.Itoa(key))
+			e, _, err := cl.Cache(workload.Namespace, name).Get(ctx, strconv.Itoa(key))
 			if err != nil || !bytes.Equal(e.Value, filled(key, overloadValueBytes)) {
-				o.t.Fatalf("%s: key %d has %.16q: %v", name, key, e.Value, err)
+				o.T.Fatalf("%s: key %d has %.16q: %v", name, key, e.Value, err)
 			}
 		}
 	}
 	for i := 1; i < overloadCaches; i++ {
-		testkit.Must(o.t, o.anyHTTP().DeleteCache(ctx, nameOf(overloadCache(i)).CacheName(), admin.StreamCondition{}))
+		testkit.Must(o.T, o.AnyAdmin().DeleteCache(ctx, chaoskit.AdminName(overloadCache(i)).CacheName(), admin.StreamCondition{}))
 	}
-	_, err := cl.Cache(namespace, overloadCache(0)).Put(ctx, "new", filled(0, overloadValueBytes), 0)
-	testkit.Must(o.t, err)
+	_, err := cl.Cache(workload.Namespace, overloadCache(0)).Put(ctx, "new", filled(0, overloadValueBytes), 0)
+	testkit.Must(o.T, err)
 }

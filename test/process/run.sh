@@ -10,13 +10,25 @@ if [ -n "${FELIX_SOAK:-}" ]; then
 	: "${OVERLOAD_FOR:=2m}" "${OMIT=}"
 	[ "$SUITE" != chaos ] || export CHAOS_FOR=${CHAOS_FOR:-20m}
 fi
+if [ -z "${FELIX_BINARY:-}" ]; then
+	make bin/felix
+	export FELIX_BINARY=$PWD/bin/felix
+fi
 run() { RACE=0 TEST_FORMAT=${TEST_FORMAT:-standard-verbose} hack/test.sh -tags chaos -count=1 ./test/process "$@"; }
 
 case $SUITE in
 chaos)
 	hack/need.sh postgres
 	[ -z "${CHAOS_FOR:-}" ] || : "${CHAOS_TIMEOUT:=120m}"
-	TEST_FORMAT=${TEST_FORMAT:-testname} run -timeout "${CHAOS_TIMEOUT:-28m}" "$@"
+	export TEST_FORMAT=${TEST_FORMAT:-testname}
+	set -- -timeout "${CHAOS_TIMEOUT:-15m}" "$@"
+	# Simulations are cheapest on one thread. They run first, so that they do not starve the broker processes.
+	simulated=(-tags chaos -count=1 ./test/scenarios/chaos)
+	[ -n "${FELIX_SOAK:-}" ] || simulated+=(-cpu 1 -parallel 1)
+	status=0
+	GOGC=${GOGC:-400} RACE=0 hack/test.sh "${simulated[@]}" "$@" || status=$?
+	run "$@"
+	exit "$status"
 	;;
 memory) FELIX_OVERLOAD_FOR=${OVERLOAD_FOR:-25s} run -timeout 19m -run TestOverloadUnderMemoryLimit "$@" ;;
 stalled) FELIX_STALLED_SUBSCRIBERS=${STALLED:-6000} run -timeout 29m -run "TestStalledSubscribersUnderMemoryLimit/(${CASES:-.})" "$@" ;;

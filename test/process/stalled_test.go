@@ -19,6 +19,8 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/chaoskit"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 const (
@@ -53,7 +55,7 @@ func TestStalledSubscribersUnderMemoryLimit(t *testing.T) {
 }
 
 type stalledRun struct {
-	*cluster
+	*chaoskit.Cluster
 	protocol                 string
 	subscribers, recordBytes int
 
@@ -68,18 +70,18 @@ func (r *stalledRun) startBroker(t *testing.T) {
 		cfg.Streams, cfg.Cluster, cfg.Limits = broker.StreamDefaults{}, nil, broker.Limits{}
 		cfg.HTTP, cfg.Kafka = &broker.HTTP{Listen: testkit.FreeAddr(t)}, &broker.Kafka{Listen: testkit.FreeAddr(t)}
 	})
-	r.cluster, r.cgroup = c, newMemoryCgroup(t, cgroupBytes)
+	r.Cluster, r.cgroup = c, newMemoryCgroup(t, cgroupBytes)
 	r.cgroup.countSockets(t)
-	p := c.newMember(configs[0])
-	p.launcher, c.members = r.cgroup.launcher(), []member{p}
-	c.startAll()
-	c.create(stalledStream, "Durable")
+	p := newMember(c, configs[0], r.cgroup.launcher()...)
+	c.Members = []chaoskit.Member{p}
+	c.StartAll()
+	c.Create(stalledStream, "Durable")
 
-	pem, err := os.ReadFile(c.ca)
+	pem, err := os.ReadFile(c.CAFile)
 	testkit.Must(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(pem)
-	r.endpoints = endpoints{configs[0], c.clientConfig(p), &tls.Config{
+	r.endpoints = endpoints{configs[0], c.ClientConfig(p), &tls.Config{
 		RootCAs: roots, ServerName: "localhost", MinVersion: tls.VersionTLS13, CurvePreferences: []tls.CurveID{tls.X25519},
 	}}
 	patient(&r.endpoints.client)
@@ -87,7 +89,7 @@ func (r *stalledRun) startBroker(t *testing.T) {
 }
 
 func (r *stalledRun) run(replay bool) {
-	t := r.t
+	t := r.T
 	ctx, cancel := context.WithTimeout(t.Context(), stalledTimeout)
 	defer r.tasks.Wait()
 	defer cancel()
@@ -95,8 +97,8 @@ func (r *stalledRun) run(replay bool) {
 		defer cancel()
 		r.watchMemory(ctx)
 	})
-	publisher, err := r.dial(r.members[0], patient, func(cfg *client.Config) { cfg.Transport = "tcp" }).
-		NewPublisher(streamOf(stalledStream), client.PublisherConfig{})
+	publisher, err := r.Dial(r.Members[0], patient, func(cfg *client.Config) { cfg.Transport = "tcp" }).
+		NewPublisher(workload.Stream(stalledStream), client.PublisherConfig{})
 	testkit.Must(t, err)
 	live := stalledVolume
 	if replay {
@@ -112,14 +114,14 @@ func (r *stalledRun) run(replay bool) {
 	r.tasks.Go(func() { received <- expectOffsets(next, first, end) })
 
 	r.stallSubscribers(ctx)
-	r.logMemory(r.members[0])
+	logMemory(r.Cluster, r.Members[0])
 	began := time.Now()
 	r.publish(ctx, publisher, live)
 	if err := <-received; err != nil {
 		t.Errorf("healthy subscriber: %v", err)
 	}
 	t.Logf("the healthy subscriber needed %v for %d MiB", time.Since(began).Round(time.Millisecond), live>>20)
-	r.logMemory(r.members[0])
+	logMemory(r.Cluster, r.Members[0])
 }
 
 func expectOffsets(next nextOffset, first, end uint64) error {
@@ -138,10 +140,10 @@ func (r *stalledRun) publish(ctx context.Context, p *client.Publisher, bytes int
 	payload := filled(0, r.recordBytes)
 	for range bytes / r.recordBytes {
 		_, err := p.Publish(ctx, client.Message{Payload: payload})
-		testkit.Must(r.t, err)
+		testkit.Must(r.T, err)
 		r.published++
 	}
-	testkit.Must(r.t, p.Flush(ctx))
+	testkit.Must(r.T, p.Flush(ctx))
 }
 
 // stallSubscribers connects the subscribers. They start at different offsets of any history, and soon stop reading.
@@ -157,7 +159,7 @@ func (r *stalledRun) stallSubscribers(ctx context.Context) {
 				next, err := r.endpoints.subscribe(r.protocol, host, uint64(i)*97%(r.published/2+1))
 				host.readable.Store(4 << 10)
 				if err != nil && refused.Add(1) == 1 {
-					r.t.Logf("first refusal: %v", err)
+					r.T.Logf("first refusal: %v", err)
 				}
 				if err == nil && r.protocol == "kafka" { // a consumer must fetch to stall
 					r.tasks.Go(func() {
@@ -171,9 +173,9 @@ func (r *stalledRun) stallSubscribers(ctx context.Context) {
 	}
 	dialing.Wait()
 	admitted := r.subscribers - int(refused.Load())
-	r.t.Logf("%d subscribers were admitted and %d refused", admitted, refused.Load())
+	r.T.Logf("%d subscribers were admitted and %d refused", admitted, refused.Load())
 	if want := min(r.subscribers, minAdmitted); admitted < want {
-		r.t.Errorf("%d subscribers were admitted, want at least %d", admitted, want)
+		r.T.Errorf("%d subscribers were admitted, want at least %d", admitted, want)
 	}
 }
 
@@ -182,19 +184,19 @@ func (r *stalledRun) stallSubscribers(ctx context.Context) {
 func (r *stalledRun) watchMemory(ctx context.Context) {
 	var peak, peakSockets int64
 	for ; ctx.Err() == nil; pauseFor(ctx, 20*time.Millisecond) {
-		if exited, err := r.members[0].exitStatus(); exited {
-			r.t.Errorf("the broker has exited: %v", err)
+		if exited, err := r.Members[0].ExitStatus(); exited {
+			r.T.Errorf("the broker has exited: %v", err)
 			break
 		}
 		total, sockets, err := r.cgroup.unreclaimable()
 		if err != nil {
-			r.t.Errorf("read the cgroup's memory: %v", err)
+			r.T.Errorf("read the cgroup's memory: %v", err)
 			break
 		}
 		peak, peakSockets = max(peak, total), max(peakSockets, sockets)
 	}
-	r.t.Logf("peak without the page cache: %d MiB; peak of socket buffers: %d MiB", peak>>20, peakSockets>>20)
+	r.T.Logf("peak without the page cache: %d MiB; peak of socket buffers: %d MiB", peak>>20, peakSockets>>20)
 	if peak > cgroupBytes {
-		r.t.Errorf("the broker used %d MiB with its socket buffers, want at most %d", peak>>20, cgroupBytes>>20)
+		r.T.Errorf("the broker used %d MiB with its socket buffers, want at most %d", peak>>20, cgroupBytes>>20)
 	}
 }

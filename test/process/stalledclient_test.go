@@ -21,8 +21,10 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit/chaoskit"
 	"felix.dev/felix/internal/testkit/kafkatest"
 	"felix.dev/felix/internal/testkit/ssetest"
+	"felix.dev/felix/internal/testkit/workload"
 	"felix.dev/felix/internal/testkit/wstest"
 )
 
@@ -89,7 +91,7 @@ type endpoints struct {
 }
 
 func (e *endpoints) subscribe(protocol string, h *subscriberHost, from uint64) (nextOffset, error) {
-	path := fmt.Sprintf("/v1/streams/%s/%s/%s/events?format=json&from=%d", tenant, namespace, stalledStream, from)
+	path := fmt.Sprintf("/v1/streams/%s/%s/%s/events?format=json&from=%d", chaoskit.Tenant, workload.Namespace, stalledStream, from)
 	switch protocol {
 	case "websocket":
 		return e.overWebSocket(h, path)
@@ -108,7 +110,7 @@ func (e *endpoints) subscribe(protocol string, h *subscriberHost, from uint64) (
 		return nil, err
 	}
 	context.AfterFunc(h.ctx, func() { _ = cl.Close() })
-	sub, err := cl.Subscribe(h.ctx, streamOf(stalledStream), client.SubscribeConfig{Start: client.At(from), NoReconnect: true})
+	sub, err := cl.Subscribe(h.ctx, workload.Stream(stalledStream), client.SubscribeConfig{Start: client.At(from), NoReconnect: true})
 	return func() (uint64, error) {
 		event, err := sub.Next(h.ctx)
 		return event.Offset, err
@@ -128,7 +130,7 @@ func (e *endpoints) overWebSocket(h *subscriberHost, path string) (nextOffset, e
 	if err != nil {
 		return nil, err
 	}
-	if end := c.Authenticate(tenant, e.client.Token); end.Status != http.StatusOK {
+	if end := c.Authenticate(chaoskit.Tenant, e.client.Token); end.Status != http.StatusOK {
 		return nil, fmt.Errorf("authenticate: %+v", end)
 	}
 	return eventOffsets(c.Start(wstest.Request{Op: http.MethodGet, Path: path}))
@@ -170,7 +172,7 @@ func eventOffsets(body io.Reader) (nextOffset, error) {
 }
 
 func (e *endpoints) overKafka(h *subscriberHost, offset int64) (nextOffset, error) {
-	c := &kafkatest.Client{User: tenant, Token: e.client.Token}
+	c := &kafkatest.Client{User: chaoskit.Tenant, Token: e.client.Token}
 	c.Dial = func(context.Context) (net.Conn, error) { return e.dialTLS(h, e.broker.Kafka.Listen) }
 	partition := kafkatest.Partition{Topic: stalledStream}
 	_, err := c.ListOffset(h.ctx, partition, kafkatest.Latest)

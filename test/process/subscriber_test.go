@@ -10,11 +10,14 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit/chaoskit"
+	"felix.dev/felix/internal/testkit/history"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 // subscriber is a subscription that lasts for the whole test.
 type subscriber struct {
-	at     shardID
+	at     history.Shard
 	skips  bool // records may be removed before it receives them
 	slow   bool
 	next   atomic.Uint64 // offset of the next event
@@ -23,28 +26,26 @@ type subscriber struct {
 	lagged, lost, gaps atomic.Int64
 }
 
-func streamOf(name string) client.Stream { return client.Stream{Namespace: namespace, Name: name} }
-
 // follow starts the subscribers, which resume after every fault.
 func (l *load) follow(rng *rand.Rand) {
 	l.t.Helper()
 	for _, f := range []*subscriber{
-		{at: shardID{streamLog, 0}},
-		{at: shardID{streamLog, 0}, slow: true},
-		{at: shardID{streamKept, 0}, skips: true},
-		{at: shardID{streamKept, 0}, skips: true, slow: true},
-		{at: shardID{streamSoon, 0}},
-		{at: shardID{streamKeyed, 0}},
-		{at: shardID{streamKeyed, 1}},
-		{at: shardID{streamMem, 0}, skips: true},
+		{at: history.Shard{Stream: streamLog, Number: 0}},
+		{at: history.Shard{Stream: streamLog, Number: 0}, slow: true},
+		{at: history.Shard{Stream: streamKept, Number: 0}, skips: true},
+		{at: history.Shard{Stream: streamKept, Number: 0}, skips: true, slow: true},
+		{at: history.Shard{Stream: streamSoon, Number: 0}},
+		{at: history.Shard{Stream: streamKeyed, Number: 0}},
+		{at: history.Shard{Stream: streamKeyed, Number: 1}},
+		{at: history.Shard{Stream: streamMem, Number: 0}, skips: true},
 	} {
 		c := l.p.dial(func(c *client.Config) {
 			if f.slow {
 				c.StreamWindow = 16 << 10
 			}
 		})
-		sub, err := c.Subscribe(l.ctx, streamOf(f.at.stream), client.SubscribeConfig{
-			Start: client.Earliest(), Shard: f.at.shard, SkipLost: f.skips,
+		sub, err := c.Subscribe(l.ctx, workload.Stream(f.at.Stream), client.SubscribeConfig{
+			Start: client.Earliest(), Shard: f.at.Number, SkipLost: f.skips,
 			OnLagged: func(uint64, uint64) { f.lagged.Add(1) },
 			OnLost:   func(error) { f.lost.Add(1) },
 		})
@@ -102,7 +103,7 @@ func checkEvent(l *ledger, e *client.Event, next uint64, skips bool) (after uint
 	case e.Gap > 0 && !skips, e.Offset != next+e.Gap:
 		return next, fmt.Errorf("got offset %d with a gap of %d", e.Offset, e.Gap)
 	}
-	i, err := parse(e.Payload)
+	i, err := history.Parse(e.Payload)
 	if err != nil {
 		return next, fmt.Errorf("offset %d: %w", e.Offset, err)
 	}
@@ -110,23 +111,23 @@ func checkEvent(l *ledger, e *client.Event, next uint64, skips bool) (after uint
 }
 
 // readBack reads [from, to) of a shard with a new subscription and checks it against the ledger.
-func (l *load) readBack(at shardID, from, to uint64) {
+func (l *load) readBack(at history.Shard, from, to uint64) {
 	l.t.Helper()
 	if from >= to {
 		return
 	}
-	ctx, cancel := context.WithTimeoutCause(l.ctx, waitTimeout, fmt.Errorf("not within %s", waitTimeout))
+	ctx, cancel := context.WithTimeoutCause(l.ctx, chaoskit.WaitTimeout, fmt.Errorf("not within %s", chaoskit.WaitTimeout))
 	defer cancel()
 	// Gaps are allowed only where records can be removed concurrently.
-	skips := at.stream == streamKept || at.stream == streamMem
+	skips := at.Stream == streamKept || at.Stream == streamMem
 	c := l.p.dial()
 	defer c.Close()
-	sub, err := c.Subscribe(ctx, streamOf(at.stream), client.SubscribeConfig{Start: client.Earliest(), Shard: at.shard, SkipLost: skips})
+	sub, err := c.Subscribe(ctx, workload.Stream(at.Stream), client.SubscribeConfig{Start: client.Earliest(), Shard: at.Number, SkipLost: skips})
 	if skips && err == nil {
 		from = sub.StartOffset()
 	} else if err == nil {
 		_ = sub.Close()
-		sub, err = c.Subscribe(ctx, streamOf(at.stream), client.SubscribeConfig{Start: client.At(from), Shard: at.shard})
+		sub, err = c.Subscribe(ctx, workload.Stream(at.Stream), client.SubscribeConfig{Start: client.At(from), Shard: at.Number})
 	}
 	if err != nil {
 		l.t.Fatalf("%s: read back from %d: %v", at, from, err)

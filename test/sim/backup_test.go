@@ -13,7 +13,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/cmd/felix/backuptest"
+	"felix.dev/felix/internal/copy/backup/backuptest"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -129,7 +129,7 @@ func (b *backups) check(pointInTime bool) {
 	}
 	n := r.c.AddStandalone("restored").Start()
 	testkit.Must(r.t, backuptest.Restore(r.t.Context(), b.dir, n.Admin(), until))
-	restored := &workload{client: n.Client()}
+	restored := &runLoad{client: n.Client()}
 	r.within(syncLimit, "the restored pipeline processes every order", func(ctx context.Context) error {
 		if err := advanceChain(ctx, restored.client); err != nil {
 			return err
@@ -140,7 +140,7 @@ func (b *backups) check(pointInTime bool) {
 }
 
 // compare returns an error unless each stream has each record of its input exactly once.
-func (b *backups) compare(ctx context.Context, restored *workload) error {
+func (b *backups) compare(ctx context.Context, restored *runLoad) error {
 	inputs := map[string]int{}
 	for n := range b.promised {
 		inputs[strconv.FormatInt(n, 10)] = 1

@@ -57,7 +57,7 @@ type run struct {
 	label  string // of the cluster, if the simulation has several
 	rand   *rand.Rand
 	c      *simcluster.Cluster
-	load   *workload
+	load   *runLoad
 	raft   *raftWatch
 	clocks *clocks       // nil if no clock is set wrong
 	kafka  *kafkaClients // nil if the run has none
@@ -111,7 +111,7 @@ func explore(t *testing.T, seed uint64) {
 		r.addBroker().Start()
 	}
 	r.settle()
-	r.load = startWorkload(r, keepVolumes)
+	r.load = startLoad(r, keepVolumes)
 	r.clocks = startClocks(r, seed)
 	steering := newSteering(r, seed)
 	steering.start(keepVolumes)

@@ -166,7 +166,7 @@ func (f *feeds) readStored(ctx context.Context) error {
 }
 
 // readOn appends the records of a shard that follow events.
-func (w *workload) readOn(ctx context.Context, stream string, shard uint32, events []client.Event) ([]client.Event, error) {
+func (w *runLoad) readOn(ctx context.Context, stream string, shard uint32, events []client.Event) ([]client.Event, error) {
 	for from := endOf(events); ; {
 		page, next, err := w.client.Read(ctx, clientName(stream), client.ReadConfig{Shard: shard, From: from})
 		if err != nil || next == from {

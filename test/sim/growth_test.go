@@ -97,7 +97,7 @@ func (g *growth) startCluster() {
 	for i := range g.brokers {
 		g.clients = append(g.clients, g.dial(slices.Concat(g.brokers[i:], g.brokers[:i])...))
 	}
-	g.load = newWorkload(g.run) // its tasks stop before the clients close
+	g.load = newLoad(g.run) // its tasks stop before the clients close
 	for _, n := range g.c.Nodes() {
 		g.logf("%s serves HTTP at %s", n.Name, n.Config.HTTP.Listen)
 		for _, webSocket := range []bool{false, true} {

@@ -65,7 +65,7 @@ func (r *run) checkMajority() {
 		}
 		defer func() { _ = c.Close() }()
 		for ; len(pending) > 0; pending = pending[1:] {
-			if err := r.load.probe(ctx, c, pending[0]); err != nil {
+			if err := r.load.Probe(ctx, c, pending[0].name); err != nil {
 				return fmt.Errorf("publish to %s: %w", pending[0].name, err)
 			}
 		}

@@ -27,7 +27,7 @@ func drawMemoryLimit(seed uint64) int64 {
 }
 
 // expectMemoryRefusal writes to the cache until a broker lacks the memory. The refused key must not be stored.
-func (w *workload) expectMemoryRefusal() {
+func (w *runLoad) expectMemoryRefusal() {
 	t, cache, payload := w.r.t, w.client.Cache(namespace, bulkyCache), make([]byte, 256<<10)
 	for i := range smallMemory / len(payload) {
 		key := fmt.Sprint("last", i)
@@ -45,7 +45,7 @@ func (w *workload) expectMemoryRefusal() {
 
 // startMemoryPressure publishes more to a Memory stream than its owner's budget holds, so that the owner shrinks
 // the rings of all streams. It also writes more to a cache than its replicas accept, with keys that expire.
-func (w *workload) startMemoryPressure(seed uint64) {
+func (w *runLoad) startMemoryPressure(seed uint64) {
 	const filler = "filler"
 	r, via, cacheName := w.r, w.r.brokers[0].Admin(), adminName(bulkyCache).CacheName()
 	_, _, err := via.CreateStream(r.t.Context(), admin.StreamSpec{Name: adminName(filler), Durability: "Memory"}, "")

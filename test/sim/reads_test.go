@@ -93,7 +93,7 @@ func (f *freshness) startCluster() {
 		n.Start()
 	}
 	f.settle()
-	f.stale, f.load = f.c.Node("n3"), newWorkload(f.run)
+	f.stale, f.load = f.c.Node("n3"), newLoad(f.run)
 	if f.oneIn(2) {
 		f.c.AddRelay("relay", []*simcluster.Node{f.stale}, f.kafka.configure).Start()
 	}

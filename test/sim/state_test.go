@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -14,35 +13,18 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/history"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 // startGroup runs two consumers that acknowledge most records, and reject or abandon the others.
-func (w *workload) startGroup() {
+func (w *runLoad) startGroup() {
 	const stream = "jobs"
 	r, h := w.r, new(history.Group)
 	w.create(stream, "Quorum")
 	w.startPublisher(w.client, stream, time.Second, func(id history.ID) { h.Published(id.String()) })
 	for range 2 {
 		g, rng := w.dial(r.brokers...).Group(clientName(stream), "workers"), r.fork()
-		w.readers.repeat(rng, 500*time.Millisecond, func(ctx context.Context) {
-			sent := h.Acks()
-			// The history shows whether a failed request lost a record.
-			records, _ := g.Poll(ctx, 0, client.PollOptions{MaxRecords: 8, Wait: time.Second, Visibility: 2 * time.Second, MaxAttempts: math.MaxUint32})
-			for _, d := range records {
-				id, err := history.Parse(d.Payload)
-				if err != nil {
-					r.t.Errorf("consumer: %v", err)
-				}
-				h.Delivered(id.String(), d.Attempts, sent)
-				switch rng.IntN(10) {
-				case 0:
-				case 1:
-					_ = g.Nack(ctx, d, 0)
-				default:
-					h.Handled(id.String(), g.Ack(ctx, d) == nil)
-				}
-			}
-		})
+		w.readers.repeat(rng, 500*time.Millisecond, func(ctx context.Context) { w.Poll(ctx, g, 2*time.Second, rng, h) })
 	}
 	w.checks = append(w.checks, func() {
 		w.readFinal(stream)
@@ -50,7 +32,7 @@ func (w *workload) startGroup() {
 	})
 }
 
-func (w *workload) startCache() {
+func (w *runLoad) startCache() {
 	r, h, name := w.r, new(history.Cache), adminName("cache").CacheName()
 	testkit.Must(r.t, r.administer("", func(ctx context.Context, a *admin.Client) error {
 		_, _, err := a.CreateCache(ctx, admin.CacheSpec{CacheName: name, Durability: "Quorum"}, "")
@@ -77,16 +59,16 @@ func (w *workload) startCache() {
 }
 
 // startCommits commits events that also store themselves under one key. The key must always have the newest event.
-func (w *workload) startCommits() {
+func (w *runLoad) startCommits() {
 	const stream, key = "orders", "last"
 	r, c := w.r, w.dial(w.r.brokers...)
 	w.create(stream, "Quorum")
-	id := history.ID{Source: w.history.Source(history.Source{Shard: shardOf(stream), Unordered: true})}
+	id := history.ID{Source: w.Source(history.Source{Shard: shardOf(stream), Unordered: true})}
 	w.writers.repeat(r.fork(), time.Second, func(ctx context.Context) {
 		id.Number++
-		event, p := id.Payload(0), w.history.Publish(id)
+		event, p := id.Payload(0), w.Publish(id)
 		offset, err := c.Commit(ctx, clientName(stream), client.Commit{EntityKey: []byte(key), Event: event, Changes: []client.StateChange{{Key: key, Value: event}}})
-		if settle(p, offset, err); err != nil {
+		if workload.Settle(ctx, p, offset, err); err != nil {
 			return
 		}
 		v, err := w.client.State(ctx, clientName(stream), []byte(key), key)

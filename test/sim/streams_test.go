@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/history"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 // stream is a stream whose shard 0 has publishers and a subscriber.
@@ -26,7 +27,7 @@ type stream struct {
 func shardOf(stream string) history.Shard { return history.Shard{Stream: stream} }
 
 // addStream starts a stream's clients. They use edge, which may be connected to a relay, or a client of their own.
-func (w *workload) addStream(name, durability string, edge *client.Client) {
+func (w *runLoad) addStream(name, durability string, edge *client.Client) {
 	r := w.r
 	w.create(name, durability)
 	s := &stream{name: name, replicated: durability == "Quorum", shards: 1}
@@ -67,93 +68,52 @@ func (w *workload) addStream(name, durability string, edge *client.Client) {
 }
 
 // startPublisher publishes small bursts. acked, if not nil, receives the acknowledged records.
-func (w *workload) startPublisher(c *client.Client, stream string, maxPause time.Duration, acked func(history.ID)) {
-	rng, cfg, maxBytes := w.r.fork(), client.PublisherConfig{Idempotent: w.r.oneIn(2)}, pick(w.r, 100, 100, 4000)
-	w.publishBursts(c, stream, cfg, rng, maxPause, maxBytes, acked)
+func (w *runLoad) startPublisher(c *client.Client, stream string, maxPause time.Duration, acked func(history.ID)) {
+	rng, idempotent, maxBytes := w.r.fork(), w.r.oneIn(2), pick(w.r, 100, 100, 4000)
+	cfg := workload.PublisherConfig{Stream: stream, Client: client.PublisherConfig{Idempotent: idempotent}, MaxBytes: maxBytes, Acked: acked}
+	w.publishBursts(c, cfg, rng, maxPause)
 }
 
 // startBulkPublisher publishes enough for placement to balance by traffic.
-func (w *workload) startBulkPublisher(stream string) {
-	w.publishBursts(w.client, stream, client.PublisherConfig{Idempotent: true}, w.r.fork(), 2*time.Second, 24<<10, nil)
+func (w *runLoad) startBulkPublisher(stream string) {
+	cfg := workload.PublisherConfig{Stream: stream, Client: client.PublisherConfig{Idempotent: true}, MaxBytes: 24 << 10}
+	w.publishBursts(w.client, cfg, w.r.fork(), 2*time.Second)
 }
 
-func (w *workload) publishBursts(
-	c *client.Client, stream string, cfg client.PublisherConfig, rng *rand.Rand, maxPause time.Duration, maxBytes int, acked func(history.ID),
-) {
-	var publisher *client.Publisher
-	var id history.ID
+// publishBursts replaces the publisher after a failure, because a fault may outlast its retries.
+func (w *runLoad) publishBursts(c *client.Client, cfg workload.PublisherConfig, rng *rand.Rand, maxPause time.Duration) {
+	var publisher *workload.Publisher
 	w.writers.repeat(rng, maxPause, func(ctx context.Context) {
 		if publisher == nil {
 			var err error
-			if publisher, err = c.NewPublisher(clientName(stream), cfg); err != nil {
+			if publisher, err = w.NewPublisher(c, cfg); err != nil {
 				w.r.t.Errorf("create a publisher: %v", err)
 				return
 			}
-			id = history.ID{Source: w.history.Source(history.Source{Shard: shardOf(stream)})}
 		}
-		var waits []func() error
-		for range 1 + rng.IntN(3) {
-			id.Number++
-			id, p := id, w.history.Publish(id)
-			pending, err := publisher.Publish(ctx, client.Message{Payload: id.Payload(rng.IntN(maxBytes))})
-			waits = append(waits, func() error {
-				var receipt client.Receipt
-				if err == nil {
-					receipt, err = pending.Wait(ctx)
-				}
-				if settle(p, receipt.Offset, err); err == nil && acked != nil {
-					acked(id)
-				}
-				return err
-			})
-		}
-		var failed error
-		for _, wait := range waits {
-			failed = errors.Join(failed, wait())
-		}
-		if failed != nil { // a record with an unknown outcome may be stored after later ones, so they get a new source
+		if failures := publisher.Burst(ctx, 1+rng.IntN(3), rng); failures != nil {
 			_ = publisher.Close(ctx)
 			publisher = nil
 		}
 	})
 }
 
-// probe publishes one record.
-func (w *workload) probe(ctx context.Context, c *client.Client, s *stream) error {
-	id := history.ID{Source: w.history.Source(history.Source{Shard: shardOf(s.name)}), Number: 1}
-	p := w.history.Publish(id)
-	receipt, err := c.Publish(ctx, clientName(s.name), client.Message{Payload: id.Payload(0)})
-	settle(p, receipt.Offset, err)
-	return err
-}
-
 // startSubscriber reads a stream with one subscription, which must last the whole run.
-func (w *workload) startSubscriber(c *client.Client, stream string, trimmed bool) *history.Reading {
+func (w *runLoad) startSubscriber(c *client.Client, stream string, trimmed bool) *history.Reading {
 	ctx := w.readers.ctx
 	sub, err := c.Subscribe(ctx, clientName(stream), client.SubscribeConfig{Start: client.Earliest(), ResumeTimeout: time.Hour, SkipLost: trimmed})
 	testkit.Must(w.r.t, err)
-	reading := w.history.Reader(history.Reader{Name: "of " + stream, Shard: shardOf(stream), Lossy: trimmed, Start: sub.StartOffset()})
+	reading := w.Reader(history.Reader{Name: "of " + stream, Shard: shardOf(stream), Lossy: trimmed, Start: sub.StartOffset()})
 	w.readers.Go(func() {
-		for {
-			e, err := sub.Next(ctx)
-			var id history.ID
-			if err == nil {
-				id, err = history.Parse(e.Payload)
-			}
-			if err != nil {
-				if ctx.Err() == nil {
-					w.r.t.Errorf("subscriber of %s: %v", stream, err)
-				}
-				return
-			}
-			reading.Deliver(e.Offset, id, e.Skipped, e.Gap)
+		if err := w.Receive(ctx, sub, reading); ctx.Err() == nil {
+			w.r.t.Errorf("subscriber of %s: %v", stream, err)
 		}
 	})
 	return reading
 }
 
 // trim removes some of the records that the subscriber of the first stream has received.
-func (w *workload) trim() {
+func (w *runLoad) trim() {
 	s := w.streams[0]
 	before := w.r.rand.Uint64N(s.reading.Next() + 1)
 	s.trimmed = max(s.trimmed, before)
@@ -164,7 +124,7 @@ func (w *workload) trim() {
 }
 
 // readFinal adds a stream's records to the history.
-func (w *workload) readFinal(stream string) history.Final {
+func (w *runLoad) readFinal(stream string) history.Final {
 	final := history.Final{Shard: shardOf(stream), Via: "the leader", Records: map[uint64]history.ID{}}
 	w.r.within(syncLimit, "read "+stream, func(ctx context.Context) error {
 		for {
@@ -186,12 +146,12 @@ func (w *workload) readFinal(stream string) history.Final {
 			final.End = next
 		}
 	})
-	w.history.Final(final)
+	w.Final(final)
 	return final
 }
 
 // startRecreated publishes to a stream that is deleted and created again. Its offsets must keep increasing.
-func (w *workload) startRecreated() {
+func (w *runLoad) startRecreated() {
 	w.create(recreatedStream, "Quorum")
 	var next uint64
 	w.writers.repeat(w.r.fork(), time.Second, func(ctx context.Context) {

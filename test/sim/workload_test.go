@@ -2,10 +2,10 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"testing"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -13,10 +13,11 @@ import (
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/history"
 	"felix.dev/felix/internal/testkit/simcluster"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 const (
-	namespace       = "default"
+	namespace       = workload.Namespace
 	recreatedStream = "recreated"
 )
 
@@ -28,10 +29,11 @@ func clientName(stream string) client.Stream {
 	return client.Stream{Namespace: namespace, Name: stream}
 }
 
-// workload runs clients and records what they observe.
-type workload struct {
+// runLoad draws and paces the clients of a run.
+type runLoad struct {
+	*workload.Workload
+
 	r       *run
-	history *history.Recorder
 	began   time.Time
 	streams []*stream
 	client  *client.Client // of the test's goroutine
@@ -67,8 +69,8 @@ func (t *tasks) repeat(rng *rand.Rand, maxPause time.Duration, f func(context.Co
 	})
 }
 
-func newWorkload(r *run) *workload {
-	w := &workload{r: r, history: history.NewRecorder(), began: time.Now()}
+func newLoad(r *run) *runLoad {
+	w := &runLoad{Workload: workload.New(r.t), r: r, began: time.Now()}
 	w.writers.ctx, w.writers.cancel = context.WithCancel(r.t.Context())
 	w.readers.ctx, w.readers.cancel = context.WithCancel(r.t.Context())
 	r.t.Cleanup(w.readers.stop)
@@ -76,8 +78,8 @@ func newWorkload(r *run) *workload {
 	return w
 }
 
-func startWorkload(r *run, durable bool) *workload {
-	w := newWorkload(r)
+func startLoad(r *run, durable bool) *runLoad {
+	w := newLoad(r)
 	w.client = w.dial(r.brokers...)
 	w.edge = w.client
 	if r.oneIn(3) {
@@ -98,18 +100,18 @@ func startWorkload(r *run, durable bool) *workload {
 	return w
 }
 
-func (w *workload) clientConfig(nodes ...*simcluster.Node) client.Config {
+func (w *runLoad) clientConfig(nodes ...*simcluster.Node) client.Config {
 	cfg := w.r.c.ClientConfig(nodes...)
 	cfg.Transport, cfg.NoDirectPublish = pick(w.r, client.TransportQUIC, client.TransportTCP), w.r.oneIn(2)
 	w.r.rand.Shuffle(len(cfg.Addrs), func(i, j int) { cfg.Addrs[i], cfg.Addrs[j] = cfg.Addrs[j], cfg.Addrs[i] })
 	return cfg
 }
 
-func (w *workload) dial(nodes ...*simcluster.Node) *client.Client {
+func (w *runLoad) dial(nodes ...*simcluster.Node) *client.Client {
 	return w.r.c.Dial(nodes, func(cfg *client.Config) { *cfg = w.clientConfig(nodes...) })
 }
 
-func (w *workload) create(name, durability string) {
+func (w *runLoad) create(name, durability string) {
 	testkit.Must(w.r.t, w.r.administer("", func(ctx context.Context, a *admin.Client) error {
 		_, _, err := a.CreateStream(ctx, admin.StreamSpec{
 			Name: adminName(name), Durability: durability, Retention: admin.Retention{MaxAge: admin.Duration(lifetime)},
@@ -118,29 +120,38 @@ func (w *workload) create(name, durability string) {
 	}))
 }
 
-// settle records the outcome of a write.
-func settle(p history.Published, offset uint64, err error) {
-	switch {
-	case err == nil:
-		p.Acked(offset)
-	case errors.Is(err, client.ErrOutcomeUnknown), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		p.Unknown()
-	default:
-		p.Refused()
-	}
-}
-
 // finish stops the clients and checks what they have observed.
-func (w *workload) finish() {
+func (w *runLoad) finish() {
 	w.writers.stop()
 	time.Sleep(time.Second) // for the writes in flight
 	for _, check := range w.checks {
 		check()
 	}
 	w.readers.stop()
-	h := w.history.History()
-	w.r.logf("%s", history.Tally(h))
-	if violations := history.Check(h); len(violations) > 0 {
-		w.r.t.Fatalf("the history violates the guarantees:\n%s", history.Report(violations[:min(len(violations), 10)]))
+	w.Verify()
+}
+
+// A refusal is the stricter outcome, because the record must then never be stored.
+func TestWorkloadClassifiesFailedWrites(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	dialTimeout := &client.ConnectError{Errs: []error{context.DeadlineExceeded}}
+	for _, c := range []struct {
+		ctx  context.Context
+		err  error
+		want history.Outcome
+	}{
+		{t.Context(), client.ErrOutcomeUnknown, history.Unknown},
+		{t.Context(), context.DeadlineExceeded, history.Unknown},
+		{t.Context(), client.ErrClosed, history.Refused},
+		{t.Context(), dialTimeout, history.Refused},
+		{ended, dialTimeout, history.Unknown},
+		{ended, client.ErrRetryable, history.Refused},
+	} {
+		w := workload.New(t)
+		workload.Settle(c.ctx, w.Publish(history.ID{}), 0, c.err)
+		if got := w.History().Publishes[0].Outcome; got != c.want {
+			t.Errorf("settle %q with context error %v: got %v, want %v", c.err, c.ctx.Err(), got, c.want)
+		}
 	}
 }

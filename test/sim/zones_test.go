@@ -53,7 +53,7 @@ func simulateZones(t *testing.T, test func(*zoned), change ...func(*broker.Confi
 			z.addBroker().Start()
 		}
 		z.settle()
-		z.load = newWorkload(z.run)
+		z.load = newLoad(z.run)
 		z.load.create("s", "Quorum")
 		i := slices.Index(z.brokers, z.c.Node(z.groupStatus()[1].Leader))
 		z.leader, z.follower, z.other = z.brokers[i], z.brokers[(i+1)%3], z.brokers[(i+2)%3]

@@ -1,12 +1,11 @@
 //go:build chaos
 
-package process
+package chaos
 
 import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -17,49 +16,36 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/chaoskit"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
-// startRelayProcess starts a relay of the cluster, with the certificate and token keys of a broker's configuration.
-func (c *cluster) startRelayProcess(cfg broker.Config) *process {
-	c.t.Helper()
-	dir, token := c.t.TempDir(), filepath.Join(c.dir, "relay.token")
-	testkit.Must(c.t, os.WriteFile(token, []byte(c.token), 0o600))
-	addr := testkit.FreeAddr(c.t)
-	cfg.NodeID, cfg.DataDir, cfg.Cluster = "r1", filepath.Join(dir, "data"), nil
-	cfg.Listen, cfg.Advertise, cfg.Admin.Listen = addr, addr, testkit.FreeAddr(c.t)
-	cfg.Streams, cfg.Postgres = broker.StreamDefaults{}, broker.Postgres{}
-	cfg.Relay = &broker.Relay{Upstream: broker.Upstream{Addrs: c.clientConfig(c.members...).Addrs, CAFile: c.ca, TokenFile: token}}
-	p := c.newMember(cfg)
-	p.start()
-	return p
-}
-
 // startRelays starts a pool of simulated relays of the cluster.
-func (c *cluster) startRelays(count int) (relays []member) {
-	c.t.Helper()
+func startRelays(c *chaoskit.Cluster, count int) (relays []chaoskit.Member) {
+	c.T.Helper()
 	for i := range count {
-		relays = append(relays, c.wrap(c.sim.AddRelay(fmt.Sprint("r", i+1), c.sim.Members())))
+		relays = append(relays, wrap(c, c.Sim.AddRelay(fmt.Sprint("r", i+1), c.Sim.Members())))
 	}
 	for _, r := range relays {
 		n := simulated(r)
-		n.Config.Streams, n.Config.Relay.Pool = broker.StreamDefaults{}, c.clientConfig(relays...).Addrs
-		n.startMember()
-		c.untilReady(n)
+		n.Config.Streams, n.Config.Relay.Pool = broker.StreamDefaults{}, c.ClientConfig(relays...).Addrs
+		n.Spawn()
+		c.UntilReady(n)
 	}
 	return relays
 }
 
 // upstreamSubscriptions counts a stream's subscriptions on the upstream cluster.
-func (c *cluster) upstreamSubscriptions(stream string) int {
-	c.t.Helper()
+func upstreamSubscriptions(c *chaoskit.Cluster, stream string) int {
+	c.T.Helper()
 	n := 0
-	for _, m := range c.members {
-		if !m.running() {
+	for _, m := range c.Members {
+		if !m.Running() {
 			continue
 		}
-		l, err := c.http(m).Stream(c.t.Context(), nameOf(stream))
+		l, err := c.Admin(m).Stream(c.T.Context(), chaoskit.AdminName(stream))
 		if err != nil {
-			c.t.Fatal(err)
+			c.T.Fatal(err)
 		}
 		for _, s := range l.Shards {
 			n = max(n, s.Subscriptions)
@@ -81,17 +67,17 @@ func TestRelaysAndTheirLeaderKilled(t *testing.T) {
 			}
 		}
 		c := startSimulated(t, 3, testkit.Rand(t))
-		c.create(streamQuorum, "Quorum")
-		relays := c.startRelays(3)
-		ctx, cancel := context.WithTimeout(t.Context(), 4*waitTimeout)
+		c.Create(chaoskit.StreamQuorum, "Quorum")
+		relays := startRelays(c, 3)
+		ctx, cancel := context.WithTimeout(t.Context(), 4*chaoskit.WaitTimeout)
 		defer cancel()
 
 		const records = 2000
 		var clients []*client.Client
 		for i := range 15 {
 			first := i % len(relays)
-			cfg := c.clientConfig(slices.Concat(relays[first:], relays[:first])...)
-			cfg.PublishTimeout = waitTimeout
+			cfg := c.ClientConfig(slices.Concat(relays[first:], relays[:first])...)
+			cfg.PublishTimeout = chaoskit.WaitTimeout
 			cl, err := client.Dial(ctx, cfg)
 			if err != nil {
 				t.Fatal(err)
@@ -102,7 +88,7 @@ func TestRelaysAndTheirLeaderKilled(t *testing.T) {
 		var reading sync.WaitGroup
 		var delivered, lost, complete atomic.Int64
 		for i := range subscriptions {
-			sub := c.subscribe(clients[i%len(clients)], streamQuorum, client.Earliest(), func(s *client.SubscribeConfig) {
+			sub := subscribe(c, clients[i%len(clients)], chaoskit.StreamQuorum, client.Earliest(), func(s *client.SubscribeConfig) {
 				s.OnLost = func(error) { lost.Add(1) }
 			})
 			reading.Go(func() {
@@ -125,21 +111,21 @@ func TestRelaysAndTheirLeaderKilled(t *testing.T) {
 				complete.Add(1)
 			})
 		}
-		c.until("the core sends the stream once to each relay", func() bool { return c.upstreamSubscriptions(streamQuorum) == len(relays) })
+		c.Until("the core sends the stream once to each relay", func() bool { return upstreamSubscriptions(c, chaoskit.StreamQuorum) == len(relays) })
 
-		p, err := clients[0].NewPublisher(streamOf(streamQuorum), client.PublisherConfig{Idempotent: true, MaxBatchRecords: 10, Linger: 50 * time.Millisecond})
+		p, err := clients[0].NewPublisher(workload.Stream(chaoskit.StreamQuorum), client.PublisherConfig{Idempotent: true, MaxBatchRecords: 10, Linger: 50 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i := range records {
 			switch i {
 			case records / 4:
-				relays[0].killMember()
+				relays[0].Kill()
 			case records / 2:
-				c.leader(streamQuorum, 0).killMember()
+				c.Leader(chaoskit.StreamQuorum, 0).Kill()
 			case records * 3 / 4:
-				relays[0].startMember()
-				c.untilReady(relays[0])
+				relays[0].Spawn()
+				c.UntilReady(relays[0])
 				simulated(relays[1]).terminate()
 			}
 			if _, err := p.Publish(ctx, client.Message{Payload: strconv.AppendInt(nil, int64(i), 10)}); err != nil {

@@ -1,6 +1,6 @@
 //go:build chaos
 
-package process
+package chaos
 
 import (
 	"context"
@@ -16,6 +16,8 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/chaoskit"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 // A broker with many subscriptions is killed. All resume at other brokers within a minute, but not at the same moment, and
@@ -32,13 +34,13 @@ func TestMassReconnectAfterLeaderKill(t *testing.T) {
 		}
 		allOnLeader := func(cfg *broker.Config) { cfg.Tuning.SpreadThreshold = 3 * clients }
 		c := startSimulated(t, 3, testkit.Rand(t), allOnLeader)
-		c.create(streamQuorum, "Quorum")
-		c.untilBalanced() // otherwise leadership, and with it all subscribers, might move before the kill
-		leader := c.leader(streamQuorum, 0)
-		others := c.others(leader)
+		c.Create(chaoskit.StreamQuorum, "Quorum")
+		untilBalanced(c) // otherwise leadership, and with it all subscribers, might move before the kill
+		leader := c.Leader(chaoskit.StreamQuorum, 0)
+		others := c.Others(leader)
 		// This client is connected before the kill.
-		established := c.dial(others[0])
-		p, err := established.NewPublisher(streamOf(streamQuorum), client.PublisherConfig{Idempotent: true})
+		established := c.Dial(others[0])
+		p, err := established.NewPublisher(workload.Stream(chaoskit.StreamQuorum), client.PublisherConfig{Idempotent: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,10 +54,10 @@ func TestMassReconnectAfterLeaderKill(t *testing.T) {
 		var killed atomic.Pointer[time.Time]
 		subscriptions := 0
 		for i := range clients {
-			cl := c.dial(leader)
+			cl := c.Dial(leader)
 			for range 2 + i%2 {
 				subscriptions++
-				sub := c.subscribe(cl, streamQuorum, client.Latest(), func(s *client.SubscribeConfig) {
+				sub := subscribe(c, cl, chaoskit.StreamQuorum, client.Latest(), func(s *client.SubscribeConfig) {
 					s.OnLost = func(error) { lost.Add(1) }
 					s.OnResumed = func(client.Resumed) {
 						at := killed.Load()
@@ -84,9 +86,9 @@ func TestMassReconnectAfterLeaderKill(t *testing.T) {
 		}
 		now := time.Now()
 		killed.Store(&now)
-		leader.killMember()
+		leader.Kill()
 		var waits []time.Duration
-		for back.Load() < int64(subscriptions) && time.Since(now) < waitTimeout {
+		for back.Load() < int64(subscriptions) && time.Since(now) < chaoskit.WaitTimeout {
 			begin := time.Now()
 			pending, err := p.Publish(ctx, client.Message{Payload: fmt.Append(nil, len(waits))})
 			if err == nil {
@@ -96,7 +98,7 @@ func TestMassReconnectAfterLeaderKill(t *testing.T) {
 				t.Fatalf("the publisher that was there before: %v", err)
 			}
 			waits = append(waits, time.Since(begin))
-			time.Sleep(defaultPause)
+			time.Sleep(chaoskit.DefaultPause)
 		}
 		slices.Sort(waits)
 		t.Logf("%d connections, %d subscriptions: %d lost, %d back; the first after %v, the last after %v; publishes meanwhile: median %v, longest %v",

@@ -1,6 +1,6 @@
 //go:build chaos
 
-package process
+package chaoskit
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/workload"
 )
 
 var publisherKinds = map[string]client.PublisherConfig{
@@ -41,7 +42,7 @@ type recordPath struct {
 // liveStream runs every kind of keyed publisher and a subscriber of all shards while a test administers the stream.
 // It checks for loss, duplicates, wrong shards and silence.
 type liveStream struct {
-	c                *cluster
+	c                *Cluster
 	client           *client.Client
 	name, durability string
 	undisturbed      bool // no publish may fail and no subscription may be interrupted
@@ -64,11 +65,11 @@ type liveStream struct {
 }
 
 // startLive starts the clients of an existing stream and waits until records arrive.
-func (c *cluster) startLive(name, durability string, undisturbed bool, cl *client.Client) *liveStream {
-	c.t.Helper()
+func (c *Cluster) startLive(name, durability string, undisturbed bool, cl *client.Client) *liveStream {
+	c.T.Helper()
 	var shards client.Shards
-	testkit.Retry(c.t, "the shards of "+name, 50*time.Millisecond, func(ctx context.Context) (err error) {
-		shards, err = cl.Shards(ctx, streamOf(name))
+	testkit.Retry(c.T, "the shards of "+name, 50*time.Millisecond, func(ctx context.Context) (err error) {
+		shards, err = cl.Shards(ctx, workload.Stream(name))
 		return err
 	})
 	s := &liveStream{
@@ -76,17 +77,17 @@ func (c *cluster) startLive(name, durability string, undisturbed bool, cl *clien
 		counts: []uint32{shards.Count}, records: map[string]*liveRecord{}, newest: map[recordPath]int{},
 		lateBursts: map[int]bool{},
 	}
-	s.ctx, s.fail = context.WithCancelCause(c.t.Context())
-	c.t.Cleanup(s.stop)
+	s.ctx, s.fail = context.WithCancelCause(c.T.Context())
+	c.T.Cleanup(s.stop)
 	for shard := range shards.Count {
-		sub, err := c.attach(s.ctx, cl, name, s.subscribeConfig(shard))
-		testkit.Must(c.t, err)
+		sub, err := c.Attach(s.ctx, cl, name, s.subscribeConfig(shard))
+		testkit.Must(c.T, err)
 		s.reading.Go(func() { s.read(sub) })
 	}
 	s.reading.Go(func() { s.followShards(cl, shards.Count) })
 	for kind, cfg := range publisherKinds {
-		p, err := cl.NewPublisher(streamOf(name), cfg)
-		testkit.Must(c.t, err)
+		p, err := cl.NewPublisher(workload.Stream(name), cfg)
+		testkit.Must(c.T, err)
 		s.publishing.Go(func() { s.publish(kind, p) })
 	}
 	s.awaitTraffic()
@@ -101,7 +102,7 @@ func (s *liveStream) locked(f func()) {
 
 func (s *liveStream) subscribeConfig(shard uint32) client.SubscribeConfig {
 	return client.SubscribeConfig{
-		Shard: shard, Start: client.Earliest(), ResumeTimeout: waitTimeout, SkipLost: true,
+		Shard: shard, Start: client.Earliest(), ResumeTimeout: WaitTimeout, SkipLost: true,
 		OnLost: func(err error) {
 			if s.undisturbed {
 				s.fail(fmt.Errorf("the subscription to shard %d was interrupted: %w", shard, err))
@@ -118,7 +119,7 @@ func (s *liveStream) subscribeConfig(shard uint32) client.SubscribeConfig {
 }
 
 func (s *liveStream) followShards(cl *client.Client, known uint32) {
-	for sub, err := range cl.FollowShards(s.ctx, streamOf(s.name), known, s.subscribeConfig) {
+	for sub, err := range cl.FollowShards(s.ctx, workload.Stream(s.name), known, s.subscribeConfig) {
 		if err != nil {
 			s.locked(func() {
 				if !s.deleting {
@@ -132,7 +133,7 @@ func (s *liveStream) followShards(cl *client.Client, known uint32) {
 }
 
 func (s *liveStream) publish(kind string, p *client.Publisher) {
-	for n := 0; s.c.pause(s.ctx, s.c.interval(20*time.Millisecond)); n++ {
+	for n := 0; s.c.Pause(s.ctx, s.c.interval(20*time.Millisecond)); n++ {
 		select {
 		case <-s.quit:
 			return
@@ -242,21 +243,21 @@ func (s *liveStream) rerouted(r *liveRecord, key []byte, shard uint32) bool {
 
 // await polls check, with the lock held, until it returns nil.
 func (s *liveStream) await(check func() error) {
-	s.c.t.Helper()
-	testkit.Retry(s.c.t, s.name, 10*time.Millisecond, func(context.Context) (err error) {
+	s.c.T.Helper()
+	testkit.Retry(s.c.T, s.name, 10*time.Millisecond, func(context.Context) (err error) {
 		if s.ctx.Err() == nil {
 			s.locked(func() { err = check() })
 		}
 		return err
 	})
 	if err := context.Cause(s.ctx); err != nil {
-		s.c.t.Fatalf("%s: %v", s.name, err)
+		s.c.T.Fatalf("%s: %v", s.name, err)
 	}
 }
 
 // awaitTraffic waits until every shard delivers a new record of every publisher.
 func (s *liveStream) awaitTraffic() {
-	s.c.t.Helper()
+	s.c.T.Helper()
 	var published int
 	s.locked(func() { published = len(s.records) })
 	s.await(func() error {
@@ -273,7 +274,7 @@ func (s *liveStream) awaitTraffic() {
 
 // finish stops the clients and checks the outcome of every publish.
 func (s *liveStream) finish() {
-	s.c.t.Helper()
+	s.c.T.Helper()
 	s.awaitTraffic()
 	close(s.quit)
 	s.publishing.Wait()
@@ -291,7 +292,7 @@ func (s *liveStream) finish() {
 // awaitDeletion waits until the clients have learned that the stream is deleted. An unacknowledged publisher receives no
 // response, and an idempotent one retries not_found until its timeout.
 func (s *liveStream) awaitDeletion() {
-	s.c.t.Helper()
+	s.c.T.Helper()
 	s.await(func() error {
 		if want := int(slices.Max(s.counts)) + len([]string{"plain", "batched"}); s.ended != want {
 			return fmt.Errorf("%d of %d clients learned of the deletion", s.ended, want)

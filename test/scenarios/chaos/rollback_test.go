@@ -1,6 +1,6 @@
 //go:build chaos
 
-package process
+package chaos
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/chaoskit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -53,57 +54,57 @@ func TestVolumeRollback(t *testing.T) {
 func rollBackVolumes(t *testing.T, subset, order []int) {
 	const stream = "orders"
 	c := startSimulated(t, 3, testkit.Rand(t))
-	first, second, last := simulated(c.members[order[0]]), simulated(c.members[order[1]]), simulated(c.members[order[2]])
-	c.create(stream, "Quorum")
-	c.publishAll(c.dial(first), stream, 0, 100, 10)
-	c.untilConsistent(100)
+	first, second, last := simulated(c.Members[order[0]]), simulated(c.Members[order[1]]), simulated(c.Members[order[2]])
+	c.Create(stream, "Quorum")
+	publishAll(c, c.Dial(first), stream, 0, 100, 10)
+	untilConsistent(c, 100)
 	var rollBack []func()
-	for _, m := range c.members {
-		m.killMember()
+	for _, m := range c.Members {
+		m.Kill()
 	}
 	for _, i := range subset {
-		rollBack = append(rollBack, simulated(c.members[i]).snapshotVolume())
+		rollBack = append(rollBack, simulated(c.Members[i]).snapshotVolume())
 	}
 
-	c.startAll()
-	c.create("newer", "Quorum")
-	for _, m := range c.members { // raises the terms
-		c.leadAllGroups(m)
+	c.StartAll()
+	c.Create("newer", "Quorum")
+	for _, m := range c.Members { // raises the terms
+		leadAllGroups(c, m)
 	}
-	c.publishAll(c.dial(first), stream, 100, 400, 10)
-	c.untilConsistent(400)
-	for _, m := range c.members {
-		m.killMember()
+	publishAll(c, c.Dial(first), stream, 100, 400, 10)
+	untilConsistent(c, 400)
+	for _, m := range c.Members {
+		m.Kill()
 	}
 	for _, restore := range rollBack {
 		restore()
 	}
 
-	first.startMember()
-	second.startMember()
-	c.untilReady(first)
-	c.untilReady(second)
-	c.publishAll(c.dial(first), stream, 1000, 1100, 10)
-	last.startMember()
-	c.publishAll(c.dial(first), stream, 1100, 1200, 1)
-	c.untilReady(last)
-	c.untilInSync()
+	first.Spawn()
+	second.Spawn()
+	c.UntilReady(first)
+	c.UntilReady(second)
+	publishAll(c, c.Dial(first), stream, 1000, 1100, 10)
+	last.Spawn()
+	publishAll(c, c.Dial(first), stream, 1100, 1200, 1)
+	c.UntilReady(last)
+	c.UntilInSync()
 
 	survivors, forked := 400, false
 	if slices.Contains(subset, order[0]) && slices.Contains(subset, order[1]) {
 		survivors, forked = 100, !slices.Contains(subset, order[2])
 	}
-	c.untilConsistent(uint64(survivors + 200))
-	for _, m := range c.members {
-		c.leadAllGroups(m)
-		sub := c.subscribe(c.dial(m), stream, client.Earliest())
-		c.expect(sub, 0, survivors)
-		c.expect(sub, 1000, 1200)
-		if _, err := c.http(m).Stream(t.Context(), nameOf("newer")); (err == nil) != (survivors == 400) {
-			t.Errorf("%s: stream created after the snapshot: %v", m.node(), err)
+	untilConsistent(c, uint64(survivors+200))
+	for _, m := range c.Members {
+		leadAllGroups(c, m)
+		sub := subscribe(c, c.Dial(m), stream, client.Earliest())
+		expect(c, sub, 0, survivors)
+		expect(c, sub, 1000, 1200)
+		if _, err := c.Admin(m).Stream(t.Context(), chaoskit.AdminName("newer")); (err == nil) != (survivors == 400) {
+			t.Errorf("%s: stream created after the snapshot: %v", m.NodeID(), err)
 		}
 	}
-	st, err := c.statusAt(first)
+	st, err := c.StatusAt(first)
 	if err != nil || forked && len(st.Diverged) != len(st.Groups) || !forked && len(st.Diverged) > 0 {
 		t.Fatalf("forked: %v, diverged replicas: %+v, %v", forked, st.Diverged, err)
 	}
@@ -112,31 +113,31 @@ func rollBackVolumes(t *testing.T, subset, order []int) {
 	}
 }
 
-func (c *cluster) leadAllGroups(m member) {
-	c.t.Helper()
-	st, err := c.statusAt(m)
+func leadAllGroups(c *chaoskit.Cluster, m chaoskit.Member) {
+	c.T.Helper()
+	st, err := c.StatusAt(m)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	for _, g := range st.Groups {
-		c.until(m.node()+" is the leader", func() bool { return c.http(m).TransferLeader(c.t.Context(), g.Group, m.node(), "") == nil })
+		c.Until(m.NodeID()+" is the leader", func() bool { return c.Admin(m).TransferLeader(c.T.Context(), g.Group, m.NodeID(), "") == nil })
 	}
 }
 
 // untilConsistent waits until all replicas have the given number of records, and fails if they differ.
-func (c *cluster) untilConsistent(records uint64) {
-	c.t.Helper()
-	c.until(fmt.Sprintf("all replicas have %d records", records), func() bool {
-		st, err := c.status()
+func untilConsistent(c *chaoskit.Cluster, records uint64) {
+	c.T.Helper()
+	c.Until(fmt.Sprintf("all replicas have %d records", records), func() bool {
+		st, err := c.Status()
 		var total uint64
 		for _, g := range st.Groups {
 			var v admin.Verification
 			for more := true; more; more = v.Cursor != "" {
-				if v, err = c.anyHTTP().VerifyGroup(c.t.Context(), g.Group, v.Cursor); err != nil || len(v.Skipped) > 0 {
+				if v, err = c.AnyAdmin().VerifyGroup(c.T.Context(), g.Group, v.Cursor); err != nil || len(v.Skipped) > 0 {
 					return false
 				}
 				if len(v.Differences) > 0 {
-					c.t.Fatalf("group %d: %q", g.Group, v.Differences)
+					c.T.Fatalf("group %d: %q", g.Group, v.Differences)
 				}
 				total += v.Records
 			}

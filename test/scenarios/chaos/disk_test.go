@@ -1,6 +1,6 @@
 //go:build chaos
 
-package process
+package chaos
 
 import (
 	"slices"
@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/chaoskit"
 )
 
 type role string
@@ -20,34 +21,34 @@ const (
 )
 
 // simulateDiskFault runs fault against one broker under load. It then heals the disk and requires the broker to catch up.
-func simulateDiskFault(t *testing.T, target role, fault func(w *workload, n *simNode)) {
+func simulateDiskFault(t *testing.T, target role, fault func(w *chaoskit.Load, n *simNode)) {
 	t.Helper()
 	testkit.Simulate(t, func(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
-		c.create(streamQuorum, "Quorum")
-		w := newWorkload(c)
-		for _, m := range c.members {
-			w.follow(streamQuorum, 0, m)
-			w.publish(flow{stream: streamQuorum, via: m, how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 4}, burst: 16}, rng)
+		c.Create(chaoskit.StreamQuorum, "Quorum")
+		w := chaoskit.NewLoad(c)
+		for _, m := range c.Members {
+			w.Follow(chaoskit.StreamQuorum, 0, m)
+			w.Publish(chaoskit.Flow{Stream: chaoskit.StreamQuorum, Via: m, Client: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 4}, Burst: 16}, rng)
 		}
-		w.awaitProgress()
-		leader := c.leader(streamQuorum, 0)
+		w.AwaitProgress()
+		leader := c.Leader(chaoskit.StreamQuorum, 0)
 		n := simulated(leader)
 		if target == onFollower {
-			n = simulated(c.others(leader)[0])
+			n = simulated(c.Others(leader)[0])
 		}
-		w.logf("disk fault on %s, leader %s", n.Name, leader.node())
-		c.wakeWorkloads()
+		w.Logf("disk fault on %s, leader %s", n.Name, leader.NodeID())
+		c.WakeWorkloads()
 		fault(w, n)
-		w.logf("heal the disk")
+		w.Logf("heal the disk")
 		n.healDisk()
-		w.awaitProgress()
-		c.startAll()
-		c.untilInSync()
-		w.logf("in sync")
-		w.awaitProgress()
-		w.finish()
+		w.AwaitProgress()
+		c.StartAll()
+		c.UntilInSync()
+		w.Logf("in sync")
+		w.AwaitProgress()
+		w.Finish()
 	})
 }
 
@@ -59,12 +60,12 @@ func TestDiskFullOnTheLeader(t *testing.T) {
 	for name, fill := range fullDisks {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			simulateDiskFault(t, onLeader, func(w *workload, n *simNode) {
+			simulateDiskFault(t, onLeader, func(w *chaoskit.Load, n *simNode) {
 				fill(n)
-				w.awaitProgress()
-				w.c.leader(streamQuorum, 0, n)
-				w.c.until("the status reports the fault", func() bool {
-					s, err := w.c.statusAt(w.c.others(n)[0])
+				w.AwaitProgress()
+				w.Cluster.Leader(chaoskit.StreamQuorum, 0, n)
+				w.Cluster.Until("the status reports the fault", func() bool {
+					s, err := w.Cluster.StatusAt(w.Cluster.Others(n)[0])
 					return err == nil && slices.ContainsFunc(s.Brokers, func(b admin.ClusterBroker) bool {
 						return b.Node == n.Name && (!b.InSync || b.Trouble != "")
 					})
@@ -79,11 +80,11 @@ func TestDiskFullOnAFollower(t *testing.T) {
 	for name, fill := range fullDisks {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			simulateDiskFault(t, onFollower, func(w *workload, n *simNode) {
+			simulateDiskFault(t, onFollower, func(w *chaoskit.Load, n *simNode) {
 				fill(n)
-				w.awaitProgress()
-				w.runFor(testkit.Rand(w.t), 2*time.Second, 3*time.Second)
-				w.awaitProgress()
+				w.AwaitProgress()
+				w.RunFor(testkit.Rand(w.Cluster.T), 2*time.Second, 3*time.Second)
+				w.AwaitProgress()
 			})
 		})
 	}
@@ -92,22 +93,22 @@ func TestDiskFullOnAFollower(t *testing.T) {
 // A leader whose syncs hang is replaced, and publishes continue.
 func TestFlushHangsOnTheLeader(t *testing.T) {
 	t.Parallel()
-	simulateDiskFault(t, onLeader, func(w *workload, n *simNode) {
+	simulateDiskFault(t, onLeader, func(w *chaoskit.Load, n *simNode) {
 		blocked := n.hangSyncs()
-		w.awaitProgress()
-		w.c.leader(streamQuorum, 0, n)
+		w.AwaitProgress()
+		w.Cluster.Leader(chaoskit.StreamQuorum, 0, n)
 		if len(blocked) == 0 {
-			w.t.Error("no sync was blocked")
+			w.Cluster.T.Error("no sync was blocked")
 		}
 	})
 }
 
 func TestFlushHangsOnAFollower(t *testing.T) {
 	t.Parallel()
-	simulateDiskFault(t, onFollower, func(w *workload, n *simNode) {
+	simulateDiskFault(t, onFollower, func(w *chaoskit.Load, n *simNode) {
 		n.hangSyncs()
 		for range 5 {
-			w.awaitProgress()
+			w.AwaitProgress()
 		}
 	})
 }
@@ -115,12 +116,12 @@ func TestFlushHangsOnAFollower(t *testing.T) {
 // A sync of the leader's write-ahead log fails, and the broker is restarted. No acknowledged record is lost.
 func TestFlushFailsOnTheLeader(t *testing.T) {
 	t.Parallel()
-	simulateDiskFault(t, onLeader, func(w *workload, n *simNode) {
-		w.c.until("a sync has failed", n.failSync("wal"))
-		w.awaitProgress()
-		n.killMember()
-		n.startMember()
-		w.c.untilReady(n)
+	simulateDiskFault(t, onLeader, func(w *chaoskit.Load, n *simNode) {
+		w.Cluster.Until("a sync has failed", n.failSync("wal"))
+		w.AwaitProgress()
+		n.Kill()
+		n.Spawn()
+		w.Cluster.UntilReady(n)
 	})
 }
 
@@ -129,10 +130,10 @@ func TestSlowDisk(t *testing.T) {
 	for _, target := range []role{onLeader, onFollower} {
 		t.Run(string(target), func(t *testing.T) {
 			t.Parallel()
-			simulateDiskFault(t, target, func(w *workload, n *simNode) {
+			simulateDiskFault(t, target, func(w *chaoskit.Load, n *simNode) {
 				n.Disk().SetSyncLatency(200 * time.Millisecond)
 				for range 3 {
-					w.awaitProgress()
+					w.AwaitProgress()
 				}
 			})
 		})

@@ -1,0 +1,13 @@
+//go:build chaos
+
+//go:debug tlsmlkem=0
+
+package chaos
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
