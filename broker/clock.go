@@ -15,10 +15,10 @@ const clockStopWait = time.Second
 // openClock starts the clock that timestamps and expires records.
 func (b *Broker) openClock(ctx context.Context) error {
 	if b.cfg.Now != nil {
-		b.clock = wallclock.Open(wallclock.Config{Host: b.cfg.Now, Trusted: true, Log: b.log})
+		b.clock = wallclock.Open(wallclock.Config{Host: b.cfg.Now, Trusted: true, Log: b.log, Background: b.background})
 		return nil
 	}
-	cfg := wallclock.Config{Host: b.cfg.Tuning.HostClock, FS: b.cfg.Volume, Log: b.log}
+	cfg := wallclock.Config{Host: b.cfg.Tuning.HostClock, FS: b.cfg.Volume, Log: b.log, Background: b.background}
 	if b.cfg.DataDir != "" {
 		cfg.Path = b.cfg.path(datadir.ClockFile)
 	}

@@ -20,7 +20,7 @@ import (
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/base/tuning"
+	"felix.dev/felix/internal/base/hooks"
 	"felix.dev/felix/internal/transport/network"
 )
 
@@ -81,9 +81,9 @@ type Config struct {
 	FS vfs.FS `json:"-"`
 	// Network, Volume and Tuning are used by Felix's own simulations. Leave them unset. Network replaces the operating
 	// system's sockets. Volume stores the data directory, except development files and a generated certificate.
-	Network network.Host     `json:"-"`
-	Volume  vfs.FS           `json:"-"`
-	Tuning  tuning.Overrides `json:"-"`
+	Network network.Host    `json:"-"`
+	Volume  vfs.FS          `json:"-"`
+	Tuning  hooks.Overrides `json:"-"`
 	// Now is the clock for record timestamps, retention and the expiry of OIDC and Kubernetes tokens. It is trusted. If
 	// Now is nil, the broker uses the host's clock, which it checks for jumps and compares with its peers' clocks.
 	Now func() time.Time `json:"-"`

@@ -55,7 +55,7 @@ func (c Config) Effective() Config {
 func (c *Config) serverConfig() *server.Config {
 	l := &c.Limits
 	return &server.Config{
-		Addr: c.Listen, RequireALPN: c.RequireALPN, NodeID: c.NodeID, Advertise: c.Advertise, Cluster: c.Cluster != nil || c.Relay.pooled(), Log: c.Log,
+		Addr: c.Listen, RequireALPN: c.RequireALPN, NodeID: c.NodeID, Advertise: c.Advertise, Cluster: c.Cluster != nil || c.Relay.pooled(),
 		DisableTCP: c.DisableTCP, HTTP: c.HTTP, Kafka: c.Kafka, Network: c.Network, RecordPublishers: c.RecordPublishers && c.Relay == nil,
 		Tuning: c.Tuning, MaxConnections: l.Connections, MaxConnectionsPerAddress: l.ConnectionsPerAddress,
 		MaxStreams: l.StreamsPerConnection, MaxSubscriptions: l.Subscriptions,

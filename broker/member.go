@@ -89,9 +89,10 @@ func (m *member) open(ctx context.Context) error {
 	store := &metadata.Raft{}
 	m.openBackends(store, imported)
 	m.node, err = quorum.NewNode(quorum.NodeConfig{
-		Self: m.self, Dir: b.cfg.path(datadir.RaftDir), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Memory: b.memory, Log: b.log,
+		Self: m.self, Dir: b.cfg.path(datadir.RaftDir), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Memory: b.memory,
+		Log: b.log, Background: b.background,
 		State: b.raftStateOpener(), Admit: m.replicas.AdmitEntry, AdmitSnapshot: b.admitSnapshot, Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
-		SnapshotEntries: b.cfg.Tuning.SnapshotEntries, TrailingBytes: b.cfg.Tuning.TrailingBytes,
+		SnapshotEntries: b.cfg.Tuning.SnapshotEntries, TrailingBytes: b.cfg.Tuning.TrailingBytes, Observe: b.cfg.Tuning.ObserveRaft,
 		Timings: quorum.Timings{
 			Heartbeat: time.Duration(cfg.Heartbeat), Election: time.Duration(cfg.Election), Lease: time.Duration(cfg.Lease),
 		},
@@ -115,7 +116,8 @@ func (m *member) open(ctx context.Context) error {
 		},
 		Settings: settings, Recover: (*cluster.Recovery)(cfg.Recover), ResumeOffset: resumeOffset,
 		Peer: m.peers, Node: m.node, NewMachine: m.replicas.NewMachine, Started: m.replicas.Started, Stopped: m.replicas.Stopped,
-		MoveShard: m.transfers.Pull, Served: b.streams.Sync, Facts: b.nodeInfo.Encode, DiskFull: b.reserve.Full, Clock: b.clock, Log: b.log,
+		MoveShard: m.transfers.Pull, Served: b.streams.Sync, Facts: b.nodeInfo.Encode, DiskFull: b.reserve.Full, Clock: b.clock,
+		Log: b.log, Background: b.background,
 		Measure:     m.measure,
 		StateMemory: b.env.StateMemory,
 		WALFill:     b.walFill,
@@ -379,7 +381,7 @@ func (b *Broker) standaloneCatalog() (*catalog.State, error) {
 	case err != nil:
 		return nil, fmt.Errorf("broker: catalog: %w", err)
 	}
-	c, err := catalog.Open(catalog.Config{FS: b.cfg.Volume, Path: b.cfg.path(datadir.CatalogFile), MaxStreams: b.cfg.Limits.MaxStreams, MustExist: true, Log: b.log})
+	c, err := catalog.Open(catalog.Config{FS: b.cfg.Volume, Path: b.cfg.path(datadir.CatalogFile), MaxStreams: b.cfg.Limits.MaxStreams, MustExist: true, Log: b.log, Background: b.background})
 	if err != nil {
 		return nil, err
 	}

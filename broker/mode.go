@@ -59,7 +59,8 @@ func (b *Broker) openEnv(context.Context) error {
 		DataDir: b.cfg.DataDir, Volume: b.cfg.Volume, FS: filecache.New(b.cfg.FS, filecache.DefaultLimit()), Capabilities: b.capabilities,
 		Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
 		Fsync:   catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
-		Reserve: b.reserve, RedirectTime: b.cfg.moveTime(), Routes: &notify.Signal{}, Clock: b.clock, Memory: b.memory, Metrics: b.metrics, Log: b.log,
+		Reserve: b.reserve, RedirectTime: b.cfg.moveTime(), Routes: &notify.Signal{}, Clock: b.clock, Memory: b.memory, Metrics: b.metrics,
+		Log: b.log, Background: b.background,
 		StateMemory: statemem.NewPool(b.memory, b.cfg.NodeID), IndexesTimestamps: b.cfg.Kafka != nil, CompactionDue: make(chan struct{}, 1),
 	}
 	return nil
@@ -103,7 +104,7 @@ type standalone struct {
 
 func (s *standalone) open(ctx context.Context) error {
 	b := s.b
-	store, err := metadata.OpenFile(b.cfg.Volume, b.cfg.DataDir, b.cfg.Limits.MaxStreams, b.reserve, b.capabilities, b.log)
+	store, err := metadata.OpenFile(b.cfg.Volume, b.cfg.DataDir, b.cfg.Limits.MaxStreams, b.reserve, b.capabilities, b.log, b.background)
 	if err != nil {
 		return err
 	}

@@ -48,14 +48,13 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	cfg.setDefaults()
 	cfg.restoreJoinedNodeID()
-	tracker := new(background.Tracker)
-	cfg.Log = tracker.Attach(loglimit.New(cfg.Log))
+	cfg.Log = loglimit.New(cfg.Log)
 	if cfg.Log.Enabled(ctx, slog.LevelDebug) {
 		text, err := yaml.Marshal(cfg.Effective())
 		cfg.Log.Debug("effective configuration", slog.String("config", string(text)), slog.Any("error", err))
 	}
 	b := &Broker{cfg: cfg, log: cfg.Log, stopped: make(chan struct{}), failed: make(chan struct{}), stopAdmin: func() {}, stopHealth: func() {}}
-	b.background = tracker
+	b.background = new(background.Tracker)
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
 		b.openDataDir, b.openClock, b.openMetrics, b.openMemory, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
@@ -118,7 +117,7 @@ func (b *Broker) openWAL(context.Context) error {
 	}
 	l, recovery, err := wal.Open(wal.Config{
 		FS: b.cfg.FS, Dir: b.cfg.path(datadir.WALDir), FileBytes: b.cfg.Tuning.WALFileBytes, MaxBytes: b.cfg.Tuning.WALMaxBytes,
-		Pressure: b.relieveWAL, Reclaim: b.reclaimWAL, Synced: b.observeWALSync, Memory: b.memory, Log: b.log,
+		Pressure: b.relieveWAL, Reclaim: b.reclaimWAL, Synced: b.observeWALSync, Memory: b.memory, Log: b.log, Background: b.background,
 	})
 	if err != nil {
 		if _, corrupt := errors.AsType[*wal.CorruptionError](err); corrupt {
@@ -126,7 +125,7 @@ func (b *Broker) openWAL(context.Context) error {
 		}
 		return fmt.Errorf("broker: %w", err)
 	}
-	b.wal, b.journals = l, local.NewJournals(l, b.cfg.Volume, b.cfg.DataDir, b.log)
+	b.wal, b.journals = l, local.NewJournals(l, b.cfg.Volume, b.cfg.DataDir, b.log, b.background)
 	b.log.Debug("write-ahead log is open", slog.Int("journals", len(recovery.Journals)), slog.Int("groups", len(recovery.Entries)))
 	return nil
 }
@@ -169,7 +168,7 @@ func (b *Broker) openDatabases(context.Context) error {
 	c := &b.cfg.Postgres
 	b.databases = pglog.New(pglog.Config{
 		PollInterval: time.Duration(b.cfg.Streams.PollInterval), StatementTimeout: time.Duration(c.StatementTimeout),
-		MaxConns: c.Connections, NoListen: c.NoListen, Metrics: &b.metrics.Postgres, Log: b.log,
+		MaxConns: c.Connections, NoListen: c.NoListen, Metrics: &b.metrics.Postgres, Log: b.log, Background: b.background,
 	})
 	return nil
 }
@@ -182,6 +181,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 		return err
 	}
 	cfg := b.cfg.serverConfig()
+	cfg.Log, cfg.Background = b.log, b.background
 	if !cfg.DisableTCP && b.cfg.sharesClientPort() {
 		b.log.Warn("another listener of this broker uses the client port for TCP; serving QUIC only", slog.String("addr", cfg.Addr))
 		cfg.DisableTCP = true

@@ -64,13 +64,13 @@ func (b *Broker) leadsMetadata() bool { return b.env.LeadsMetadata == nil || b.e
 
 func (b *Broker) checkSizes(ctx context.Context) {
 	if !b.leadsMetadata() {
-		background.Forget(b.log, sizeCheckSubject)
+		b.background.Forget(sizeCheckSubject)
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 	defer cancel()
 	err := b.api.LowerShardLimits(limited)
-	background.Report(b.log, background.Retention, sizeCheckSubject, err)
+	b.background.Report(background.Retention, sizeCheckSubject, err)
 	if err != nil && ctx.Err() == nil {
 		b.log.Warn("failed to lower the size limit of a stream's shards; retrying", slog.Any("error", err))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/base/iolock"
 )
 
@@ -49,6 +50,8 @@ type Config struct {
 	Random io.Reader
 	// Log receives a warning if Open finds a torn write. If nil, nothing is logged.
 	Log *slog.Logger
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 }
 
 // Validate returns an error that lists every invalid field.

@@ -58,7 +58,7 @@ func (c *Catalog) persist(old, next *State) error {
 		}
 	}
 	err = c.rewrite(old, next)
-	background.Report(c.cfg.Log, background.CatalogCompaction, c.cfg.Path, err)
+	c.cfg.Background.Report(background.CatalogCompaction, c.cfg.Path, err)
 	if vfs.IsFull(err) && j.next+len(record) <= j.end && next.Streams() <= old.Streams() {
 		return c.appendRecord(record)
 	}

@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/broker/internal/base/wallclock"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/internal/base/background"
 )
 
 // Config configures a Cluster.
@@ -94,6 +95,8 @@ type Config struct {
 	Now func() time.Time
 	// Log receives log messages. If it is nil, they are discarded.
 	Log *slog.Logger
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 }
 
 // Timings are the cluster's intervals and timeouts. A zero field uses the default in brackets.
@@ -160,6 +163,6 @@ func (c *Config) setDefaults() {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	if c.Clock == nil {
-		c.Clock = wallclock.Open(wallclock.Config{Host: c.Now, Log: c.Log})
+		c.Clock = wallclock.Open(wallclock.Config{Host: c.Now, Log: c.Log, Background: c.Background})
 	}
 }

@@ -68,7 +68,7 @@ func (s *placementController) run(ctx context.Context) {
 		delay := t.Exchange
 		if s.c.meta.Load().State().Leading {
 			unsettled, err := s.reconcile(ctx)
-			background.Report(s.c.cfg.Log, background.Placement, "the cluster", err)
+			s.c.cfg.Background.Report(background.Placement, "the cluster", err)
 			if err != nil && ctx.Err() == nil {
 				s.c.cfg.Log.Warn("failed to reconcile placement; retrying", "error", err)
 			}
@@ -76,7 +76,7 @@ func (s *placementController) run(ctx context.Context) {
 				delay = t.Retry
 			}
 		} else {
-			background.Report(s.c.cfg.Log, background.Placement, "the cluster", nil)
+			s.c.cfg.Background.Report(background.Placement, "the cluster", nil)
 			s.observe()
 			s.unbalancedSince = time.Time{}
 			s.checkMembership(ctx)

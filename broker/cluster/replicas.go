@@ -151,7 +151,7 @@ func (r *replicaManager) run(ctx context.Context) {
 	for {
 		changed := r.c.Changed()
 		err := r.reconcile(ctx)
-		background.Report(r.c.cfg.Log, background.Placement, "the local replicas", err)
+		r.c.cfg.Background.Report(background.Placement, "the local replicas", err)
 		if err != nil && ctx.Err() == nil {
 			r.c.cfg.Log.Error("failed to reconcile replicas with the catalog; retrying", "error", err)
 		}

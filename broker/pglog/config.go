@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/base/background"
 )
 
 // Config applies to all databases of a broker. Zero values select the defaults.
@@ -28,6 +29,8 @@ type Config struct {
 
 	Metrics *metrics.Postgres // optional
 	Log     *slog.Logger      // optional
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 	// Jitter returns a number in [0,1) that randomizes poll intervals. Defaults to math/rand.
 	Jitter func() float64
 }

@@ -24,7 +24,7 @@ const (
 func (l *Log) runRetention(ctx context.Context) {
 	interval := min(maxRetentionInterval, 6*l.db.cfg.PollInterval)
 	subject := "PostgreSQL stream " + l.cfg.Stream
-	defer background.Forget(l.log, subject)
+	defer l.db.cfg.Background.Forget(subject)
 	warned := false
 	wait := interval
 	for sleep.UntilWoken(ctx, jittered(wait, l.db.cfg.Jitter), l.retainNow) == nil {
@@ -38,7 +38,7 @@ func (l *Log) runRetention(ctx context.Context) {
 			return
 		}
 		if !isWriteDenied(err) { // a role without write access is a supported setup
-			background.Report(l.log, background.Retention, subject, err)
+			l.db.cfg.Background.Report(background.Retention, subject, err)
 		}
 		switch {
 		case isWriteDenied(err): // keep trying, because a replica can be promoted and a role can gain privileges

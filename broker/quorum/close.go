@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"time"
-
-	"felix.dev/felix/internal/base/background"
 )
 
 const (
@@ -57,7 +55,7 @@ func (g *Group) shutdown(ctx context.Context) {
 	close(g.raftStopped)
 	g.runMu.Unlock()
 	g.running.Wait()
-	background.Forget(g.logger, g.subject())
+	g.n.cfg.Background.Forget(g.subject())
 	if err := g.commitFile.close(); err != nil {
 		g.logger.Warn("cannot store the commit index", "err", err)
 	}

@@ -12,6 +12,8 @@ import (
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wal"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/hooks"
 )
 
 // MaxEntryBytes limits an entry's data; Propose fails with ErrTooLarge above it. The largest publish fits in one entry.
@@ -67,6 +69,10 @@ type NodeConfig struct {
 
 	Metrics Metrics
 	Log     *slog.Logger // if nil, nothing is logged
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
+	// Observe receives the events of the node's replicas in simulations. It may be nil.
+	Observe hooks.RaftObserver
 }
 
 // Metrics are optional callbacks for a node's events. They must not block.

@@ -90,7 +90,7 @@ func (g *Group) noteSnapshot(err error) {
 
 // report records the outcome of the group's background work.
 func (g *Group) report(task background.Task, err error) {
-	background.Report(g.logger, task, g.subject(), err)
+	g.n.cfg.Background.Report(task, g.subject(), err)
 }
 
 func (g *Group) subject() string { return fmt.Sprint("group ", g.id) }

@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/internal/base/codec"
-	"felix.dev/felix/internal/base/rafttrace"
+	"felix.dev/felix/internal/base/hooks"
 )
 
 // ballot is the response to a vote or pre-vote request.
@@ -59,11 +59,11 @@ func (b *inbox) handleVote(r request) (ballot, error) {
 	result, err := b.dispatch(raft.RPC{Command: command}, nil)
 	switch a := result.(type) {
 	case *raft.RequestPreVoteResponse:
-		return g.traceBallot(rafttrace.PreVoted, v, ballot{term: a.Term, granted: a.Granted, enforcesFloor: true}), err
+		return g.traceBallot(hooks.PreVoted, v, ballot{term: a.Term, granted: a.Granted, enforcesFloor: true}), err
 	case *raft.RequestVoteResponse:
 		// Compare the logs again. raft stores a vote's term before the candidate's name, and after a crash between the
 		// two writes it would grant the previous candidate a vote without comparing logs.
-		return g.traceBallot(rafttrace.Voted, v, ballot{term: a.Term, granted: a.Granted && candidate.reached(own), enforcesFloor: true}), err
+		return g.traceBallot(hooks.Voted, v, ballot{term: a.Term, granted: a.Granted && candidate.reached(own), enforcesFloor: true}), err
 	}
 	return ballot{}, errOrMalformed(err)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/format/statelog"
 )
 
@@ -80,6 +81,8 @@ type Config struct {
 	Metrics Metrics
 	Now     func() time.Time // defaults to time.Now
 	Log     *slog.Logger     // if nil, nothing is logged
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 }
 
 // Metrics are optional callbacks for a group's events. They must not block.

@@ -110,7 +110,7 @@ func (s *shard) Propose(_ *stream.Shard, p *stream.Publish) { s.g.proposer.propo
 
 // report records the outcome of the shard's background work.
 func (s *shard) report(task background.Task, err error) {
-	background.Report(s.g.cfg.Log, task, s.subject, err)
+	s.g.cfg.Background.Report(task, s.subject, err)
 }
 
 func (s *shard) opening() Opening { return *s.spec.Load() }
@@ -174,7 +174,7 @@ func (s *shard) leadIfReady() {
 
 // shutdown closes the shard, and closes the shard's log once all subscribers have finished or ctx ends.
 func (s *shard) shutdown(ctx context.Context, reason stream.EndReason) error {
-	defer background.Forget(s.g.cfg.Log, s.subject)
+	defer s.g.cfg.Background.Forget(s.subject)
 	err := s.Close(ctx, reason)
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()

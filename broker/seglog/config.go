@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/base/background"
 )
 
 // Fsync selects when an append counts as committed.
@@ -116,6 +117,8 @@ type Config struct {
 
 	Now func() time.Time // defaults to time.Now
 	Log *slog.Logger     // if nil, nothing is logged
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 
 	prefill prefillSizes // preallocation sizes; only tests override the defaults
 }

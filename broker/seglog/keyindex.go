@@ -83,7 +83,7 @@ func (l *Log) runKeyIndexer() {
 		}
 		if err := l.updateKeyIndex(); err != nil && !l.keys.stopped.Load() {
 			l.keys.retryAt = time.Now().Add(keyIndexRetry)
-			background.Report(l.log, background.KeyIndex, l.cfg.Dir, err)
+			l.cfg.Background.Report(background.KeyIndex, l.cfg.Dir, err)
 			l.log.Warn("cannot update the key index; reads by key scan the log", "dir", l.cfg.Dir, "err", err)
 		}
 	}
@@ -149,7 +149,7 @@ func (l *Log) updateKeyIndex() error {
 			return err
 		}
 	}
-	background.Report(l.log, background.KeyIndex, l.cfg.Dir, nil)
+	l.cfg.Background.Report(background.KeyIndex, l.cfg.Dir, nil)
 	return nil
 }
 

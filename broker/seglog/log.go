@@ -11,7 +11,6 @@ import (
 
 	"felix.dev/felix/broker/internal/base/timeindex"
 	"felix.dev/felix/broker/vfs"
-	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/base/iolock"
 )
 
@@ -252,7 +251,7 @@ func (l *Log) Close() error {
 	l.maintainer.stop()
 	l.stopKeyIndexer()
 	l.forgetTimeIndex()
-	background.Forget(l.log, l.cfg.Dir)
+	l.cfg.Background.Forget(l.cfg.Dir)
 	if l.ageTimer != nil {
 		l.ageTimer.Stop()
 	}

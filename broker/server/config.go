@@ -22,7 +22,8 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/base/tuning"
+	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/hooks"
 	"felix.dev/felix/internal/rules/grouppolicy"
 	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/transport/network"
@@ -182,9 +183,11 @@ type Config struct {
 	Metrics *metrics.Metrics
 	// Log receives the server's log messages. If it is nil, they are discarded.
 	Log *slog.Logger
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 
 	// Tuning is for simulations.
-	Tuning tuning.Overrides
+	Tuning hooks.Overrides
 
 	flushInterval time.Duration // the polling interval of connection.Flush; tests lengthen it
 	// longIdleTimeout is the idle timeout that allows for the longest probe interval.
@@ -306,7 +309,8 @@ func (c *Config) serviceConfig() *service.Config {
 	cfg := &service.Config{
 		Auth: c.Auth, Directory: c.Directory, Proxy: c.Proxy, Inspector: c.Inspector, KeyRouting: c.KeyRouting, Watch: c.Watch, Refresh: c.Refresh, Forward: c.Forward,
 		UpstreamPlacement: c.upstreamPlacement(),
-		MetadataEnabled:   c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Memory: c.Memory, Metrics: c.Metrics, Log: c.Log,
+		MetadataEnabled:   c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Memory: c.Memory, Metrics: c.Metrics,
+		Log: c.Log, Background: c.Background,
 		NodeID: c.NodeID, Advertise: c.Advertise, RelayID: c.RelayID, ReadTokenSecret: c.ReadTokenSecret,
 		Cluster: c.Cluster, RecordPublishers: c.RecordPublishers, KeepExpiredSessions: c.KeepExpiredSessions,
 		GroupPolicy:      grouppolicy.Policy(c.GroupPolicy),

@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/base/background"
 )
 
 const (
@@ -63,6 +64,8 @@ type Config struct {
 
 	Now func() time.Time // defaults to time.Now
 	Log *slog.Logger     // if nil, nothing is logged
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 
 	random io.Reader // source of log ids and file salts; only tests override it
 	// bulkBytes is the mean batch size from which the log neither preallocates nor uses the page cache, because both then

@@ -30,7 +30,7 @@ func (l *Log) runCleaner() {
 		}
 		msg := ""
 		err := l.dropFiles()
-		background.Report(l.log, background.WALTruncation, l.cfg.Dir, err)
+		l.cfg.Background.Report(background.WALTruncation, l.cfg.Dir, err)
 		if err != nil {
 			msg = err.Error()
 			timer.Reset(dropRetryDelay)

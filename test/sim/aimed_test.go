@@ -9,7 +9,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs/faultfs"
-	"felix.dev/felix/internal/base/rafttrace"
+	"felix.dev/felix/internal/base/hooks"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/simnet"
 )
@@ -17,9 +17,9 @@ import (
 // aimedSteps strike at moments that last microseconds, which a fault at a random time would miss.
 var aimedSteps = []step{
 	{do: (*run).strikeElection, weight: 5},
-	{do: strikeAfter(rafttrace.Appended), weight: 6},
-	{do: strikeAfter(rafttrace.Applied), weight: 4},
-	{do: strikeAfter(rafttrace.Snapshotted), weight: 5},
+	{do: strikeAfter(hooks.Appended), weight: 6},
+	{do: strikeAfter(hooks.Applied), weight: 4},
+	{do: strikeAfter(hooks.Snapshotted), weight: 5},
 	{do: (*run).strikeCatchUp, weight: 4},
 	{do: (*run).failLeaderAppend, weight: 4},
 	{do: (*run).strandEmptiedReplica, weight: 6},
@@ -30,7 +30,7 @@ const aimLimit = 2 * time.Second
 
 func unprovoked(context.Context) {}
 
-func strikeAfter(kind rafttrace.Kind) func(*run) {
+func strikeAfter(kind hooks.RaftKind) func(*run) {
 	return func(r *run) { r.strike(r.healthy(), unprovoked, kind) }
 }
 
@@ -43,7 +43,7 @@ func (r *run) strikeElection() {
 		r.logf("transfer group %d to %s", g.Group, to.Name)
 		provoke = func(ctx context.Context) { _ = to.Admin().TransferLeader(ctx, g.Group, to.Name, "") } // the strike may fail it
 	}
-	r.strike(r.healthy(), provoke, pick(r, rafttrace.Voted, rafttrace.Voted, rafttrace.Elected))
+	r.strike(r.healthy(), provoke, pick(r, hooks.Voted, hooks.Voted, hooks.Elected))
 }
 
 // strikeCatchUp ends the oldest fault of a broker, and strikes while that broker replaces its log.
@@ -51,18 +51,18 @@ func (r *run) strikeCatchUp() {
 	if i := slices.IndexFunc(r.faults, func(f fault) bool { return f.node != nil && !r.removing[f.node.Name] }); i >= 0 {
 		n := r.faults[i].node
 		r.heal(i)
-		r.strike([]*simcluster.Node{n}, unprovoked, rafttrace.Truncating, rafttrace.Discarding, pick(r, rafttrace.Installing, rafttrace.Snapshotted))
+		r.strike([]*simcluster.Node{n}, unprovoked, hooks.Truncating, hooks.Discarding, pick(r, hooks.Installing, hooks.Snapshotted))
 	}
 }
 
 // strike crashes or isolates the first target that has an event of one of the kinds, or cuts the power of all brokers.
 // Its draws do not depend on the event.
-func (r *run) strike(targets []*simcluster.Node, provoke func(context.Context), kinds ...rafttrace.Kind) {
+func (r *run) strike(targets []*simcluster.Node, provoke func(context.Context), kinds ...hooks.RaftKind) {
 	// The delays end before the broker's response arrives, just after it, and during the next few disk syncs.
 	delay := pick(r, 0, 0, simnet.Latency*3/2, time.Duration(r.rand.Int64N(int64(2*time.Millisecond))))
 	how, restart := pick(r, "kill", "power off", "power off", "isolate", "blackout"), r.oneIn(2)
 	nodes := names(targets)
-	e, ok := r.raft.await(aimLimit, func(e rafttrace.Event) bool {
+	e, ok := r.raft.await(aimLimit, func(e hooks.RaftEvent) bool {
 		return slices.Contains(kinds, e.Kind) && slices.Contains(nodes, nodeOf(e.Server))
 	}, provoke)
 	if !ok {
@@ -129,14 +129,14 @@ func (r *run) strandEmptiedReplica() {
 	clear(r.snapshots)
 	r.cutOff(stale, false)
 	r.pause(2 * time.Second)
-	move := func(from, to string, until rafttrace.Kind) bool {
+	move := func(from, to string, until hooks.RaftKind) bool {
 		r.logf("move group %d from %s to %s", g.Group, from, to)
-		_, ok := r.raft.await(3*aimLimit, func(e rafttrace.Event) bool {
+		_, ok := r.raft.await(3*aimLimit, func(e hooks.RaftEvent) bool {
 			return e.Kind == until && e.Group == g.Group && nodeOf(e.Server) == moved.Name
 		}, func(ctx context.Context) { _ = spare.Admin().MoveReplica(ctx, g.Group, from, to, "") }) // without the event, the step ends
 		return ok
 	}
-	if !move(moved.Name, spare.Name, rafttrace.Discarding) || !move(spare.Name, moved.Name, pick(r, rafttrace.Opened, rafttrace.Opened, rafttrace.Appended)) {
+	if !move(moved.Name, spare.Name, hooks.Discarding) || !move(spare.Name, moved.Name, pick(r, hooks.Opened, hooks.Opened, hooks.Appended)) {
 		return
 	}
 	r.stranded = true

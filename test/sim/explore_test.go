@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs/faultfs"
-	"felix.dev/felix/internal/base/tuning"
+	"felix.dev/felix/internal/base/hooks"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -181,7 +181,7 @@ func (r *run) addBroker() *simcluster.Node {
 	n := r.c.Add(fmt.Sprint("n", len(r.c.Members())+1), func(cfg *broker.Config) {
 		cfg.Cluster.Groups, cfg.Cluster.Replicas, cfg.Cluster.Voters = r.groups, r.replicas, r.voters
 		cfg.Streams.SegmentBytes, cfg.Limits.MemoryBytes = 64<<10, r.memoryLimit
-		cfg.Tuning = tuning.Overrides{
+		cfg.Tuning = hooks.Overrides{
 			WALFileBytes: 256 << 10, WALMaxBytes: pick[int64](r, 1<<20, 0),
 			SnapshotEntries: pick[uint64](r, 4, 64, 0, 0), TrailingBytes: pick[int64](r, 1, 1, 16<<10, 0),
 		}

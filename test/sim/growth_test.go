@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/base/rafttrace"
+	"felix.dev/felix/internal/base/hooks"
 	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/keymodel"
@@ -142,7 +142,7 @@ func (g *growth) addShards() {
 	}
 	g.pause(4 * time.Millisecond)
 	g.logf("request %d shards through %s", count, via.Name)
-	e, began := g.raft.await(aimLimit, func(e rafttrace.Event) bool { return e.Group == 0 && e.Kind == rafttrace.Applied }, func(context.Context) {
+	e, began := g.raft.await(aimLimit, func(e hooks.RaftEvent) bool { return e.Group == 0 && e.Kind == hooks.Applied }, func(context.Context) {
 		ctx, cancel := context.WithTimeout(g.t.Context(), 6*time.Second)
 		defer cancel()
 		_, err := via.Admin().UpdateStream(ctx, adminName(growingStream), admin.StreamChange{Shards: &count})

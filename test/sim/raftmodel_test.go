@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"felix.dev/felix/internal/base/rafttrace"
+	"felix.dev/felix/internal/base/hooks"
 )
 
 // raftModel checks Raft's invariants against the replicas' events. It sees a violation when it happens, without the
@@ -20,7 +20,7 @@ type groupModel struct {
 	leaders   map[uint64]string        // by term
 	commands  map[uint64]command       // by index
 	term      uint64                   // of the newest leader
-	committed rafttrace.Position       // the last entry that any replica has applied
+	committed hooks.Position           // the last entry that any replica has applied
 }
 
 type command struct {
@@ -32,21 +32,21 @@ type command struct {
 // still count on the rest.
 type replicaModel struct {
 	votes   map[uint64]string // by term
-	applied rafttrace.Position
+	applied hooks.Position
 	durable durableState
 }
 
 // durableState is the least that a replica must find on its disk.
 type durableState struct {
 	term, last, snapshot uint64
-	vote                 rafttrace.Vote
+	vote                 hooks.Vote
 }
 
-func behind(a, b rafttrace.Position) bool {
+func behind(a, b hooks.Position) bool {
 	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index)) < 0
 }
 
-func later(a, b rafttrace.Position) rafttrace.Position {
+func later(a, b hooks.Position) hooks.Position {
 	if behind(a, b) {
 		return b
 	}
@@ -67,7 +67,7 @@ func (m raftModel) forget(node string) {
 }
 
 // step records an event, and returns an error if it violates an invariant.
-func (m raftModel) step(e rafttrace.Event) error {
+func (m raftModel) step(e hooks.RaftEvent) error {
 	if m[e.Group] == nil {
 		m[e.Group] = &groupModel{replicas: map[string]*replicaModel{}, leaders: map[uint64]string{}, commands: map[uint64]command{}}
 	}
@@ -77,32 +77,32 @@ func (m raftModel) step(e rafttrace.Event) error {
 	}
 	r := g.replicas[e.Server]
 	switch d := &r.durable; e.Kind {
-	case rafttrace.Opened:
+	case hooks.Opened:
 		return d.check(e)
-	case rafttrace.PreVoted:
+	case hooks.PreVoted:
 		return r.support(e)
-	case rafttrace.Voted:
+	case hooks.Voted:
 		return cmp.Or(r.support(e), r.vote(e.Vote))
-	case rafttrace.Elected:
-		return cmp.Or(g.elect(e), r.vote(rafttrace.Vote{Term: e.Term, Candidate: e.Server}))
-	case rafttrace.Appended:
+	case hooks.Elected:
+		return cmp.Or(g.elect(e), r.vote(hooks.Vote{Term: e.Term, Candidate: e.Server}))
+	case hooks.Appended:
 		d.term, d.last = max(d.term, e.Entry.Term), e.Entry.Index
-	case rafttrace.Truncating:
+	case hooks.Truncating:
 		d.last = min(d.last, e.Entry.Index-1)
-	case rafttrace.Applied:
+	case hooks.Applied:
 		r.applied = later(r.applied, e.Entry)
 		return g.apply(e)
-	case rafttrace.Installing:
+	case hooks.Installing:
 		d.last = min(d.last, e.Snapshot)
-	case rafttrace.Snapshotted:
+	case hooks.Snapshotted:
 		d.snapshot = e.Snapshot
-	case rafttrace.Discarding:
+	case hooks.Discarding:
 		*d = durableState{}
 	}
 	return nil
 }
 
-func (d *durableState) check(opened rafttrace.Event) error {
+func (d *durableState) check(opened hooks.RaftEvent) error {
 	switch {
 	case opened.Term < d.term:
 		return fmt.Errorf("restarted in term %d, want at least %d", opened.Term, d.term)
@@ -116,14 +116,14 @@ func (d *durableState) check(opened rafttrace.Event) error {
 	return nil
 }
 
-func (r *replicaModel) support(e rafttrace.Event) error {
+func (r *replicaModel) support(e hooks.RaftEvent) error {
 	if behind(e.Entry, r.applied) {
 		return fmt.Errorf("granted a %s to %s, whose log ends at %+v, after it applied %+v", e.Kind, e.Vote.Candidate, e.Entry, r.applied)
 	}
 	return nil
 }
 
-func (r *replicaModel) vote(v rafttrace.Vote) error {
+func (r *replicaModel) vote(v hooks.Vote) error {
 	if earlier, ok := r.votes[v.Term]; ok && earlier != v.Candidate {
 		return fmt.Errorf("voted for both %s and %s in term %d", earlier, v.Candidate, v.Term)
 	}
@@ -131,7 +131,7 @@ func (r *replicaModel) vote(v rafttrace.Vote) error {
 	return nil
 }
 
-func (g *groupModel) elect(e rafttrace.Event) error {
+func (g *groupModel) elect(e hooks.RaftEvent) error {
 	if other, ok := g.leaders[e.Term]; ok {
 		return fmt.Errorf("leads term %d, which %s has led", e.Term, other)
 	}
@@ -142,7 +142,7 @@ func (g *groupModel) elect(e rafttrace.Event) error {
 	return nil
 }
 
-func (g *groupModel) apply(e rafttrace.Event) error {
+func (g *groupModel) apply(e hooks.RaftEvent) error {
 	got := command{e.Entry.Term, crc32.ChecksumIEEE(e.Data)}
 	if want, ok := g.commands[e.Entry.Index]; ok && got != want {
 		return fmt.Errorf("applied %+v as entry %d, want %+v", got, e.Entry.Index, want)
@@ -152,20 +152,20 @@ func (g *groupModel) apply(e rafttrace.Event) error {
 }
 
 func TestRaftModelReportsViolations(t *testing.T) {
-	type events = []rafttrace.Event
-	entry, forA := rafttrace.Position{Term: 2, Index: 5}, rafttrace.Vote{Term: 2, Candidate: "a"}
-	voted, discarded := rafttrace.Event{Kind: rafttrace.Voted, Vote: forA}, rafttrace.Event{Kind: rafttrace.Discarding}
-	applied, restarted := rafttrace.Event{Kind: rafttrace.Applied, Entry: entry}, rafttrace.Event{Kind: rafttrace.Opened, Term: 2}
+	type events = []hooks.RaftEvent
+	entry, forA := hooks.Position{Term: 2, Index: 5}, hooks.Vote{Term: 2, Candidate: "a"}
+	voted, discarded := hooks.RaftEvent{Kind: hooks.Voted, Vote: forA}, hooks.RaftEvent{Kind: hooks.Discarding}
+	applied, restarted := hooks.RaftEvent{Kind: hooks.Applied, Entry: entry}, hooks.RaftEvent{Kind: hooks.Opened, Term: 2}
 	for want, history := range map[string]events{
-		"restarted in term 0":       {voted, {Kind: rafttrace.Opened, Vote: forA}},
+		"restarted in term 0":       {voted, {Kind: hooks.Opened, Vote: forA}},
 		"restarted with the vote":   {voted, restarted},
-		"restarted with a snapshot": {{Kind: rafttrace.Snapshotted, Snapshot: 3}, restarted},
-		"restarted with a log":      {{Kind: rafttrace.Appended, Entry: entry}, {Kind: rafttrace.Truncating, Entry: entry}, restarted},
-		"voted for both":            {voted, voted, discarded, restarted, {Kind: rafttrace.Elected, Term: 2}},
-		"granted a pre-vote":        {applied, discarded, {Kind: rafttrace.PreVoted, Vote: forA}},
-		"which a has led":           {{Kind: rafttrace.Elected, Server: "a", Term: 2}, {Kind: rafttrace.Elected, Server: "b", Term: 2}},
-		"is committed":              {applied, {Kind: rafttrace.Elected, Server: "b", Term: 3}},
-		"as entry 5":                {applied, applied, {Kind: rafttrace.Applied, Server: "b", Entry: entry, Data: []byte("x")}},
+		"restarted with a snapshot": {{Kind: hooks.Snapshotted, Snapshot: 3}, restarted},
+		"restarted with a log":      {{Kind: hooks.Appended, Entry: entry}, {Kind: hooks.Truncating, Entry: entry}, restarted},
+		"voted for both":            {voted, voted, discarded, restarted, {Kind: hooks.Elected, Term: 2}},
+		"granted a pre-vote":        {applied, discarded, {Kind: hooks.PreVoted, Vote: forA}},
+		"which a has led":           {{Kind: hooks.Elected, Server: "a", Term: 2}, {Kind: hooks.Elected, Server: "b", Term: 2}},
+		"is committed":              {applied, {Kind: hooks.Elected, Server: "b", Term: 3}},
+		"as entry 5":                {applied, applied, {Kind: hooks.Applied, Server: "b", Entry: entry, Data: []byte("x")}},
 	} {
 		m := raftModel{}
 		for i, e := range history {

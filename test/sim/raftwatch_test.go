@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"felix.dev/felix/internal/base/rafttrace"
+	"felix.dev/felix/internal/base/hooks"
 )
 
 // raftWatch passes the events of all brokers to a raftModel, and lets the test's goroutine wait for one.
@@ -16,11 +16,11 @@ type raftWatch struct {
 	mu       sync.Mutex
 	model    raftModel
 	violated bool                       // only the first violation is reported, because it causes others
-	wanted   func(rafttrace.Event) bool // nil unless await is waiting
-	found    chan rafttrace.Event
+	wanted   func(hooks.RaftEvent) bool // nil unless await is waiting
+	found    chan hooks.RaftEvent
 }
 
-func (w *raftWatch) observe(e rafttrace.Event) {
+func (w *raftWatch) observe(e hooks.RaftEvent) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := w.model.step(e); err != nil && !w.violated {
@@ -50,7 +50,7 @@ func (w *raftWatch) forget(node string) {
 
 // await returns at the simulated instant of the next wanted event, or reports false after the limit. Meanwhile it runs
 // provoke in the background.
-func (w *raftWatch) await(limit time.Duration, wanted func(rafttrace.Event) bool, provoke func(context.Context)) (rafttrace.Event, bool) {
+func (w *raftWatch) await(limit time.Duration, wanted func(hooks.RaftEvent) bool, provoke func(context.Context)) (hooks.RaftEvent, bool) {
 	found := w.expect(wanted)
 	defer w.expect(nil)
 	var background tasks
@@ -61,14 +61,14 @@ func (w *raftWatch) await(limit time.Duration, wanted func(rafttrace.Event) bool
 	case e := <-found:
 		return e, true
 	case <-background.ctx.Done():
-		return rafttrace.Event{}, false
+		return hooks.RaftEvent{}, false
 	}
 }
 
-func (w *raftWatch) expect(wanted func(rafttrace.Event) bool) <-chan rafttrace.Event {
+func (w *raftWatch) expect(wanted func(hooks.RaftEvent) bool) <-chan hooks.RaftEvent {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.wanted, w.found = wanted, make(chan rafttrace.Event, 1)
+	w.wanted, w.found = wanted, make(chan hooks.RaftEvent, 1)
 	return w.found
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/base/rafttrace"
+	"felix.dev/felix/internal/base/hooks"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -99,8 +99,8 @@ func (f *freshness) startCluster() {
 	}
 }
 
-func (f *freshness) observe(e rafttrace.Event) {
-	if f.raft.observe(e); e.Kind == rafttrace.Elected && e.Group == 1 {
+func (f *freshness) observe(e hooks.RaftEvent) {
+	if f.raft.observe(e); e.Kind == hooks.Elected && e.Group == 1 {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.leaders = append(f.leaders, nodeOf(e.Server))

@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/rules/grouppolicy"
 )
 
@@ -50,6 +51,8 @@ type Config struct {
 	Memory            *memory.Budget
 	Metrics           *metrics.Metrics
 	Log               *slog.Logger
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 
 	KafkaCoordinator func() (other *stream.Elsewhere, term uint64)
 	KafkaStore       *kafkagroups.Store

@@ -25,7 +25,7 @@ var _ = handle(TypedHandler[*wire.KafkaGroup]{Serve: serveKafkaGroup, locate: lo
 var coordinatorRoute = stream.NewStream(stream.Name{}, "", 0, wire.RoutingJump, make([]stream.Place, 1))
 
 func (s *Service) startKafkaGroups(ctx context.Context) {
-	s.kafkaGroups = kafkagroups.NewCoordinator(s.Memory, s.KafkaStore, s.Log, func() (uint64, bool) {
+	s.kafkaGroups = kafkagroups.NewCoordinator(s.Memory, s.KafkaStore, s.Log, s.Background, func() (uint64, bool) {
 		other, term := s.LocateKafkaCoordinator()
 		return term, other == nil && !s.Draining() // a shutdown rejects heartbeats, so it must not expire sessions
 	})

@@ -199,7 +199,7 @@ func (s *Service) kafkaSweeper(ctx context.Context) func(time.Time) {
 		}
 		shards := s.kafkaOffsetShards(func(stream.Name) bool { return true })
 		err := eachShard(shards, func(k shardRef) error { return s.expireKafkaOffsets(ctx, k, term) })
-		background.Report(s.Log, background.KafkaOffsetExpiry, "the coordinator", err)
+		s.Background.Report(background.KafkaOffsetExpiry, "the coordinator", err)
 		if err != nil && ctx.Err() == nil {
 			s.Log.Warn("failed to expire the offsets of unused Kafka groups; retrying in an hour", slog.Any("error", err))
 		}

@@ -2,14 +2,11 @@ package background
 
 import (
 	"cmp"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"felix.dev/felix/internal/base/logvalue"
 )
 
 const (
@@ -43,24 +40,19 @@ type Tracker struct {
 	streaks map[Task]map[string]streak
 }
 
-// Attach returns a logger that writes to log and leads Report to t.
-func (t *Tracker) Attach(log *slog.Logger) *slog.Logger { return logvalue.Attach(log, t) }
+// Forget removes all failures of a subject. It does nothing if t is nil.
+func (t *Tracker) Forget(subject string) {
+	for _, task := range Tasks() {
+		t.Report(task, subject, nil)
+	}
+}
 
 // Report records the outcome of one attempt at a task. The subject is a directory, a group or whatever the task works on.
-func Report(log *slog.Logger, task Task, subject string, err error) {
-	if t := logvalue.From[*Tracker](log); t != nil {
-		t.report(task, subject, err)
+// It does nothing if t is nil.
+func (t *Tracker) Report(task Task, subject string, err error) {
+	if t == nil {
+		return
 	}
-}
-
-// Forget removes all failures of a subject.
-func Forget(log *slog.Logger, subject string) {
-	for _, task := range Tasks() {
-		Report(log, task, subject, nil)
-	}
-}
-
-func (t *Tracker) report(task Task, subject string, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err == nil {

@@ -2,7 +2,6 @@ package background
 
 import (
 	"io"
-	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,7 +12,7 @@ import (
 func TestOnlyLastingFailuresAreListed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var tracker Tracker
-		log, start := tracker.Attach(slog.New(slog.DiscardHandler)).With("a", 1).WithGroup("b"), time.Now()
+		start := time.Now()
 		expect := func(after string, want ...Failure) {
 			t.Helper()
 			if diff := cmp.Diff(want, tracker.Failing()); diff != "" {
@@ -22,7 +21,7 @@ func TestOnlyLastingFailuresAreListed(t *testing.T) {
 		}
 		fail := func(subjects ...string) {
 			for _, s := range subjects {
-				Report(log, Retention, s, io.EOF)
+				tracker.Report(Retention, s, io.EOF)
 			}
 		}
 		fail("x", "y")
@@ -30,14 +29,14 @@ func TestOnlyLastingFailuresAreListed(t *testing.T) {
 		expect("one attempt")
 		fail("x", "y")
 		expect("a minute of failures", Failure{Retention, 2, "x", start, "EOF"})
-		Report(log, Retention, "x", nil)
+		tracker.Report(Retention, "x", nil)
 		fail("x")
 		expect("a success", Failure{Retention, 1, "y", start, "EOF"})
 		time.Sleep(time.Hour)
 		expect("an hour without attempts")
 		fail("y")
 		expect("a late attempt", Failure{Retention, 1, "y", start, "EOF"})
-		Forget(log, "y")
+		tracker.Forget("y")
 		expect("Forget")
 	})
 }

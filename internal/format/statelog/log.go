@@ -64,7 +64,7 @@ func (l *Log) Commit(state *shardstate.State, changes []shardstate.Change, recor
 		l.tasks.Go(func() {
 			defer l.snapshotInProgress.Store(false)
 			err := l.compact(state, next)
-			background.Report(l.cfg.Log, background.StateCheckpoint, l.cfg.Shard, err)
+			l.cfg.Background.Report(background.StateCheckpoint, l.cfg.Shard, err)
 			if err != nil {
 				l.cfg.Log.Warn("failed to snapshot the shard's state; retrying after further writes", "dir", l.cfg.Shard, "err", err)
 			}

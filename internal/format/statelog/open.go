@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/format/shardstate"
 )
@@ -34,6 +35,8 @@ type Config struct {
 	// OnRecover, if set, receives each record that Open restores to Records.
 	OnRecover func(seglog.Record)
 	Log       *slog.Logger
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 }
 
 // Open recovers a shard's state, and restores the records that the shard's log lost in a crash. For a shard without
@@ -115,7 +118,8 @@ func (l *Log) openSegments(fresh bool) (*seglog.Log, error) {
 	flushed := make(chan struct{}, 1)
 	l.flushed = flushed
 	return l.cfg.Open(seglog.Config{
-		FS: l.cfg.FS, Dir: l.cfg.path(), Incarnation: l.cfg.Incarnation, SegmentBytes: l.cfg.SegmentBytes, Prefill: true, Log: l.cfg.Log,
+		FS: l.cfg.FS, Dir: l.cfg.path(), Incarnation: l.cfg.Incarnation, SegmentBytes: l.cfg.SegmentBytes, Prefill: true,
+		Log: l.cfg.Log, Background: l.cfg.Background,
 		DirDurable: fresh,
 		Committed: func(uint64, error) {
 			sleep.Wake(flushed)

@@ -12,8 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/base/logvalue"
-	"felix.dev/felix/internal/base/rafttrace"
+	"felix.dev/felix/internal/base/hooks"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simdisk"
 	"felix.dev/felix/internal/testkit/simnet"
@@ -27,7 +26,7 @@ type Node struct {
 	// Config takes effect at the next start. The node sets Network, Volume, Tuning.HostClock and, if nil, Log.
 	Config broker.Config
 	// ObserveRaft, if set before a start, receives the events of the broker's Raft replicas.
-	ObserveRaft rafttrace.Observer
+	ObserveRaft hooks.RaftObserver
 
 	c         *Cluster
 	disk      *simdisk.Disk
@@ -100,13 +99,13 @@ func (n *Node) boot(restart bool) *process {
 		cfg.Log = logUntil(n.c.Log.With("at", n.Name), &p.killed)
 	}
 	if observe := n.ObserveRaft; observe != nil {
-		cfg.Log = logvalue.Attach(cfg.Log, rafttrace.Observer(func(e rafttrace.Event) {
+		cfg.Tuning.ObserveRaft = func(e hooks.RaftEvent) {
 			n.crashMu.Lock()
 			defer n.crashMu.Unlock()
 			if !p.killed.Load() {
 				observe(e)
 			}
-		}))
+		}
 	}
 	n.process.Store(p)
 	n.c.tasks.Go(func() {

@@ -134,6 +134,9 @@ var (
 // movedTo returns the current directory of a released package. Programs can use the types of an internal package through
 // public fields, but cannot import it, so it may move into a layer's directory.
 func movedTo(dir string, set packageSet) string {
+	if dir == "internal/tuning" { // also renamed
+		return "internal/base/hooks"
+	}
 	if parent, name, ok := strings.Cut(dir, "internal/"); ok && set[dir] == nil {
 		for moved := range set {
 			if match, _ := path.Match(parent+"internal/*/"+name, moved); match {

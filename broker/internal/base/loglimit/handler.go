@@ -5,8 +5,6 @@ import (
 	"log/slog"
 	"sync"
 	"time"
-
-	"felix.dev/felix/internal/base/logvalue"
 )
 
 const (
@@ -18,7 +16,7 @@ const (
 
 // New returns a rate-limited logger that writes to log.
 func New(log *slog.Logger) *slog.Logger {
-	return logvalue.Wrap(log, func(h slog.Handler) slog.Handler { return newHandler(h) })
+	return slog.New(newHandler(log.Handler()))
 }
 
 type handler struct {

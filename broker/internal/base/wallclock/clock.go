@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/base/background"
 )
 
 const (
@@ -33,6 +34,8 @@ type Config struct {
 	FS   vfs.FS
 	Path string
 	Log  *slog.Logger // required
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 
 	slept func() time.Duration // returns the host's total suspended time; defaults to hostSlept
 }

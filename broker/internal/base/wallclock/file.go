@@ -62,7 +62,7 @@ func (c *Clock) saveIfDue() {
 	if err == nil {
 		err = vfs.WriteFileAtomic(c.cfg.FS, c.cfg.Path, append(data, '\n'), 0o640)
 	}
-	background.Report(c.cfg.Log, background.ClockFile, c.cfg.Path, err)
+	c.cfg.Background.Report(background.ClockFile, c.cfg.Path, err)
 	if err != nil {
 		c.cfg.Log.Warn("failed to store the broker's time; retrying later", "file", c.cfg.Path, "error", err)
 	}

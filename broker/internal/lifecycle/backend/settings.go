@@ -19,6 +19,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/base/sleep"
 )
 
@@ -51,6 +52,8 @@ type Env struct {
 	Clock   stream.Clock // clock for timestamps and retention; if nil, the host's clock is used unchecked
 	Metrics *metrics.Metrics
 	Log     *slog.Logger
+	// Background receives the failures of background work. It may be nil.
+	Background *background.Tracker
 }
 
 // NewHealth returns the health tracker for a shard.
@@ -103,7 +106,7 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	spec := new(e.Spec.WithLogSettings())
 	cfg := seglog.Config{
 		FS: env.FS, Dir: datadir.ShardDir(env.DataDir, e, i), SegmentBytes: env.SegmentBytes, Prefill: true,
-		First: e.NewLogOffset(i), Log: env.Log, NoteTimestamps: env.IndexesTimestamps,
+		First: e.NewLogOffset(i), Log: env.Log, Background: env.Background, NoteTimestamps: env.IndexesTimestamps,
 		MayPunch: func() bool { return env.Capabilities.Enabled(capability.PartialSegments) },
 
 		ReserveKeyIndexer: env.reserveKeyIndexer,

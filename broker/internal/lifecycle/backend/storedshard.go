@@ -15,6 +15,6 @@ func (env *Env) StoredShardConfig(spec *catalog.StreamSpec, shard int) stream.Co
 	cfg.ProducerMemory = env.StateMemory.Producers()
 	cfg.ProducerExpiry = func() bool { return env.Capabilities.Enabled(capability.ProducerExpiry) }
 	subject := fmt.Sprintf("%s shard %d", cfg.Name, shard)
-	cfg.RetentionChecked = func(err error) { background.Report(env.Log, background.Retention, subject, err) }
+	cfg.RetentionChecked = func(err error) { env.Background.Report(background.Retention, subject, err) }
 	return cfg
 }

@@ -247,10 +247,10 @@ func (c *cleaner) report(s *shard, err error) {
 		failing := now.Sub(s.failingSince)
 		s.retryAt = now.Add(min(failing/2, maxRetryIntervals*c.Interval))
 		s.status.Error, s.status.Stalled = err.Error(), failing >= compaction.StallAfter
-		background.Report(c.Log, background.Compaction, s.subject(), err)
+		c.Background.Report(background.Compaction, s.subject(), err)
 	case !s.failingSince.IsZero():
 		s.failingSince, s.status.Error, s.status.Stalled = time.Time{}, "", false
-		background.Report(c.Log, background.Compaction, s.subject(), nil)
+		c.Background.Report(background.Compaction, s.subject(), nil)
 	}
 	c.applySizeLimit(s)
 	s.Cleaning().SetStatus(s.status)

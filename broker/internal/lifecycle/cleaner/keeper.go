@@ -91,7 +91,7 @@ func (k *keeper) visitAll(ctx context.Context) {
 	}
 	for s, old := range k.shards {
 		if led[s] == nil {
-			background.Forget(k.Log, old.subject)
+			k.Background.Forget(old.subject)
 		}
 	}
 	k.shards = led
@@ -112,7 +112,7 @@ func (k *keeper) visit(ctx context.Context, e *catalog.Entry, s *keptShard) {
 	} else {
 		s.retryAt = s.retryAt.Add(min(start.Sub(s.failingSince)/2, maxRetryIntervals*k.Interval))
 	}
-	background.Report(k.Log, background.Compaction, s.subject, err)
+	k.Background.Report(background.Compaction, s.subject, err)
 }
 
 // review searches the other shards for the keys of kept and newly compacted tombstones, and commits the result.

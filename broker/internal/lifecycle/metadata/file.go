@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/base/iolock"
 )
 
@@ -35,8 +36,8 @@ type deletion struct {
 }
 
 // OpenFile opens the catalog in dataDir, or a catalog in memory if dataDir is empty.
-func OpenFile(volume vfs.FS, dataDir string, maxStreams int, reserve *datadir.Reserve, gate *capability.Gate, log *slog.Logger) (*File, error) {
-	cfg := catalog.Config{InMemory: dataDir == "", MaxStreams: maxStreams, FS: reserve.FS(volume), Log: log}
+func OpenFile(volume vfs.FS, dataDir string, maxStreams int, reserve *datadir.Reserve, gate *capability.Gate, log *slog.Logger, tracker *background.Tracker) (*File, error) {
+	cfg := catalog.Config{InMemory: dataDir == "", MaxStreams: maxStreams, FS: reserve.FS(volume), Log: log, Background: tracker}
 	if !cfg.InMemory {
 		cfg.Path = filepath.Join(dataDir, datadir.CatalogFile)
 		var err error

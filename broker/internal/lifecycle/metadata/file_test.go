@@ -16,7 +16,7 @@ import (
 func TestChangeOfAKilledBrokerSurvivesPowerLoss(t *testing.T) {
 	open := func(t *testing.T, disk vfs.FS) *File {
 		t.Helper()
-		f, err := OpenFile(disk, "/data", 0, nil, capability.NewGate(capability.Baseline), slog.New(slog.DiscardHandler))
+		f, err := OpenFile(disk, "/data", 0, nil, capability.NewGate(capability.Baseline), slog.New(slog.DiscardHandler), nil)
 		testkit.Must(t, err)
 		return f
 	}

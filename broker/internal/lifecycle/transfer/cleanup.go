@@ -63,7 +63,7 @@ func (s *Service) cleanUp(ctx context.Context, key route.Key) (done bool) {
 		return lost
 	}
 	removed, err := s.Local.RemoveLeftover(key, &l)
-	background.Report(log, background.ShardCleanup, fmt.Sprintf("%s shard %d", l.Entry.Spec.Name, key.Shard), err)
+	s.Env.Background.Report(background.ShardCleanup, fmt.Sprintf("%s shard %d", l.Entry.Spec.Name, key.Shard), err)
 	if err != nil {
 		log.Warn("failed to delete an unused copy of a shard; retrying", "error", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/base/notify"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/background"
 )
 
 const (
@@ -56,12 +57,13 @@ type entry struct {
 
 // Coordinator serves the membership of Kafka groups. It is safe for concurrent use.
 type Coordinator struct {
-	memory   *memory.Budget
-	leads    func() (term uint64, ok bool)
-	store    *Store
-	log      *slog.Logger
-	work     chan struct{} // wakes Run
-	progress notify.Signal // groups were loaded, stored or forgotten
+	memory     *memory.Budget
+	leads      func() (term uint64, ok bool)
+	store      *Store
+	log        *slog.Logger
+	background *background.Tracker
+	work       chan struct{} // wakes Run
+	progress   notify.Signal // groups were loaded, stored or forgotten
 
 	mu        sync.Mutex
 	backlog   *backlog // nil until the term's groups are loaded
@@ -78,12 +80,12 @@ type Coordinator struct {
 
 // NewCoordinator returns a coordinator that serves groups while leads reports true and Run is running. The term of a
 // standalone broker is 0. The leads function must not block. If store is nil, groups end with the term.
-func NewCoordinator(budget *memory.Budget, store *Store, log *slog.Logger, leads func() (term uint64, ok bool)) *Coordinator {
+func NewCoordinator(budget *memory.Budget, store *Store, log *slog.Logger, tracker *background.Tracker, leads func() (term uint64, ok bool)) *Coordinator {
 	if store == nil {
 		store = &Store{State: catalog.New} // a catalog that is not finalized receives no writes
 	}
 	c := &Coordinator{
-		memory: budget, leads: leads, store: store, log: log, work: make(chan struct{}, 1),
+		memory: budget, leads: leads, store: store, log: log, background: tracker, work: make(chan struct{}, 1),
 		groups: make(map[groupKey]*entry), tenants: make(map[string]int64),
 	}
 	c.nextEpoch(time.Now())

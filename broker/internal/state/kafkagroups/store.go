@@ -102,7 +102,7 @@ func (w *storeWorker) step(ctx context.Context) (pause time.Duration) {
 	default:
 		size, err = w.write(ctx, term, b)
 	}
-	background.Report(c.log, background.KafkaMembers, "the coordinator", err)
+	c.background.Report(background.KafkaMembers, "the coordinator", err)
 	if err != nil && !w.failed {
 		c.log.Warn("failed to load or store the members of Kafka groups; rebalances wait for a retry", slog.Any("error", err))
 	}

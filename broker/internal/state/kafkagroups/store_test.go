@@ -24,7 +24,7 @@ import (
 func startCoordinator(t *testing.T, store *Store) (*Coordinator, *atomic.Uint64) {
 	log, term := slog.New(slog.DiscardHandler), new(atomic.Uint64)
 	term.Store(1)
-	c := NewCoordinator(memory.New(64<<20, log), store, log, func() (uint64, bool) { return term.Load(), true })
+	c := NewCoordinator(memory.New(64<<20, log), store, log, nil, func() (uint64, bool) { return term.Load(), true })
 	var running sync.WaitGroup
 	running.Go(func() { c.Run(t.Context()) })
 	t.Cleanup(func() {
@@ -138,7 +138,7 @@ func TestOversizedGroupEndsItsBatch(t *testing.T) {
 	testkit.Must(t, err)
 	testkit.Must(t, stored.Finalize(7))
 	store := &Store{State: stored.State, DiskFull: func() bool { return false }}
-	c := NewCoordinator(nil, store, slog.New(slog.DiscardHandler), func() (uint64, bool) { return 0, true })
+	c := NewCoordinator(nil, store, slog.New(slog.DiscardHandler), nil, func() (uint64, bool) { return 0, true })
 	defer c.Close()
 	c.load(0)
 	m := joinRequest("", "", "range")

@@ -25,10 +25,11 @@ const checkpointConcurrency = 2
 // Journals manages the durable shards' parts of the write-ahead log. An acknowledged record
 // stays in its journal until the shard's own log is flushed.
 type Journals struct {
-	wal     *wal.Log
-	volume  vfs.FS
-	dataDir string
-	log     *slog.Logger
+	wal        *wal.Log
+	volume     vfs.FS
+	dataDir    string
+	log        *slog.Logger
+	background *background.Tracker
 
 	attachMu iolock.Mutex // serializes moving, dropping and attaching journals
 
@@ -46,8 +47,8 @@ type attachedJournal struct {
 }
 
 // NewJournals returns a manager for the shard journals in w.
-func NewJournals(w *wal.Log, volume vfs.FS, dataDir string, log *slog.Logger) *Journals {
-	return &Journals{wal: w, volume: volume, dataDir: dataDir, log: log, attached: make(map[string]*attachedJournal)}
+func NewJournals(w *wal.Log, volume vfs.FS, dataDir string, log *slog.Logger, tracker *background.Tracker) *Journals {
+	return &Journals{wal: w, volume: volume, dataDir: dataDir, log: log, background: tracker, attached: make(map[string]*attachedJournal)}
 }
 
 const journalPrefix = "shard/"
@@ -142,7 +143,7 @@ func (j *Journals) Relieve(keys []string) {
 			if errors.Is(err, seglog.ErrClosed) || errors.Is(err, wal.ErrClosed) {
 				err = nil
 			}
-			background.Report(j.log, background.WALTruncation, key, err)
+			j.background.Report(background.WALTruncation, key, err)
 			if err != nil {
 				j.log.Warn("failed to release a shard's records from the write-ahead log", slog.String("journal", key), slog.Any("error", err))
 			}

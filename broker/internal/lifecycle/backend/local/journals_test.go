@@ -126,7 +126,7 @@ func TestDurableStreamsShareFlushes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			j := NewJournals(w, vfs.OS, "/data", slog.New(slog.DiscardHandler))
+			j := NewJournals(w, vfs.OS, "/data", slog.New(slog.DiscardHandler), nil)
 			if !shared {
 				j = nil
 			}
@@ -178,7 +178,7 @@ func TestPowerLossUnderManyStreams(t *testing.T) {
 		disk := faultfs.New(seed)
 		disk.SetWriteback(0.2)
 		open := func(fsys vfs.FS) (*wal.Log, *Journals, []*shardLog) {
-			j := NewJournals(nil, vfs.OS, dataDir, slog.New(slog.DiscardHandler))
+			j := NewJournals(nil, vfs.OS, dataDir, slog.New(slog.DiscardHandler), nil)
 			ready := make(chan struct{})
 			w, _, err := wal.Open(wal.Config{
 				FS: fsys, Dir: "/data/wal", FileBytes: 64 << 10, MaxBytes: 128 << 10, Alone: -1,
@@ -267,7 +267,7 @@ func TestRelieve(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = w.Close() }()
-	j := NewJournals(w, vfs.OS, dataDir, slog.New(slog.DiscardHandler))
+	j := NewJournals(w, vfs.OS, dataDir, slog.New(slog.DiscardHandler), nil)
 	healthy, broken := openShardLog(t, disk, j, 1), openShardLog(t, disk, j, 2)
 	fill := func(s *shardLog) {
 		for range 5 {
@@ -321,7 +321,7 @@ func TestRelieve(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again := openShardLog(t, image, NewJournals(w2, vfs.OS, dataDir, slog.New(slog.DiscardHandler)), 2)
+	again := openShardLog(t, image, NewJournals(w2, vfs.OS, dataDir, slog.New(slog.DiscardHandler), nil), 2)
 	if again.Next() != 5 {
 		t.Errorf("the broken log ends at %d when it is opened again", again.Next())
 	}

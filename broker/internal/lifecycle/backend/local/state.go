@@ -62,7 +62,7 @@ func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ s
 	}
 	return statelog.Config{
 		Dir: statelog.Dir{FS: logCfg.FS, Shard: logCfg.Dir}, Incarnation: logCfg.Incarnation, SegmentBytes: logCfg.SegmentBytes,
-		Records: records, Open: open, Log: logCfg.Log, Compress: e.Spec.StorageCompression == catalog.CompressionZstd,
+		Records: records, Open: open, Log: logCfg.Log, Background: logCfg.Background, Compress: e.Spec.StorageCompression == catalog.CompressionZstd,
 	}, detach, err
 }
 

@@ -49,7 +49,7 @@ func tryOpenState(t testing.TB, fsys vfs.FS, spec catalog.StreamSpec) (*stateFix
 	testkit.Must(t, err)
 	spec.Name, spec.Durability, spec.Shards = catalog.Name{Tenant: "t", Namespace: "n", Stream: "s"}, catalog.Durable, 1
 	e := &catalog.Entry{Spec: spec, Incarnation: strings.Repeat("ab", 16), FirstOffsets: []uint64{0}}
-	b := New(Config{Env: &backend.Env{DataDir: "/data", Volume: vfs.OS, FS: fsys, SegmentBytes: 4 << 10, Metrics: m, Log: log}, Journals: NewJournals(w, vfs.OS, "/data", log)})
+	b := New(Config{Env: &backend.Env{DataDir: "/data", Volume: vfs.OS, FS: fsys, SegmentBytes: 4 << 10, Metrics: m, Log: log}, Journals: NewJournals(w, vfs.OS, "/data", log, nil)})
 	f := &stateFixture{t: t, dir: datadir.ShardDir("/data", e, 0)}
 	f.Shard, err = b.openShard(e, 0, new(slot))
 	f.stop = sync.OnceFunc(func() { // injected faults can make closing fail

@@ -92,7 +92,7 @@ func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership)
 		Admit:          func(key replica.ShardKey) error { return b.admitPublish(id, key) },
 		Deleted:        func(key replica.ShardKey) bool { return b.cfg.Store.State().Buried(key.Incarnation) },
 		Changed:        func() { b.groupChanged(g) },
-		Metrics:        replicaMetrics(&b.cfg.Metrics.Replica), Now: b.cfg.Clock.Now, Log: b.cfg.Log,
+		Metrics:        replicaMetrics(&b.cfg.Metrics.Replica), Now: b.cfg.Clock.Now, Log: b.cfg.Log, Background: b.cfg.Background,
 	})
 	if err != nil {
 		return nil, nil, err

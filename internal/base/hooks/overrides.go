@@ -1,8 +1,8 @@
-package tuning
+package hooks
 
 import "time"
 
-// Overrides replaces a broker's limits and its host's clock. A zero field selects the default.
+// Overrides replaces a broker's limits and its host's clock, and adds an observer. A zero field selects the default.
 type Overrides struct {
 	// WALFileBytes and WALMaxBytes override FileBytes and MaxBytes in wal.Config.
 	WALFileBytes, WALMaxBytes int64
@@ -22,4 +22,6 @@ type Overrides struct {
 	FormatVersion int
 	// HostClock replaces time.Now as the host's clock. The broker checks it for jumps, unlike broker.Config.Now.
 	HostClock func() time.Time
+	// ObserveRaft receives the events of the broker's Raft replicas.
+	ObserveRaft RaftObserver
 }
