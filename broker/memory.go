@@ -8,7 +8,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/metrics"
-	"felix.dev/felix/internal/base/kernelmem"
+	"felix.dev/felix/internal/base/heap"
 	"felix.dev/felix/internal/base/sleep"
 )
 
@@ -75,7 +75,7 @@ func (b *Broker) watchMemory(ctx context.Context, detect func() (memory.Limit, e
 
 func (b *Broker) resizeMemory(limit memory.Limit) {
 	b.memory.Resize(limit.Budget())
-	kernelmem.Resize(limit.Go())
+	heap.ResizeLimit(limit.Go())
 	b.metrics.SetMemoryBudget(limit.Budget())
 	b.log.Info("memory limit changed", slog.Int64("limit", limit.Bytes), slog.String("source", string(limit.Source)), slog.Int64("budget", limit.Budget()))
 }

@@ -14,7 +14,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/metrics"
-	"felix.dev/felix/internal/base/kernelmem"
+	"felix.dev/felix/internal/base/heap"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
@@ -142,7 +142,7 @@ func (l *connLimiter) acquire(slot *connSlot) error {
 	l.total++
 	if slot.isTCP {
 		l.tcp++
-		kernelmem.Add(socketKernelBytes)
+		heap.AddKernel(socketKernelBytes)
 	}
 	l.byAddr[slot.addr]++
 	return nil
@@ -169,7 +169,7 @@ func (l *connLimiter) release(slot *connSlot) {
 	l.memory.Release(memory.Connections, slot.bytes())
 	if slot.isTCP {
 		l.tcp--
-		kernelmem.Add(-socketKernelBytes)
+		heap.AddKernel(-socketKernelBytes)
 	}
 	if slot.established {
 		l.established--

@@ -2,7 +2,7 @@ package service
 
 import (
 	"felix.dev/felix/broker/internal/base/memory"
-	"felix.dev/felix/internal/base/kernelmem"
+	"felix.dev/felix/internal/base/heap"
 	"felix.dev/felix/internal/transport/rawio"
 )
 
@@ -19,7 +19,7 @@ func (m SocketMemory) Watch(q *rawio.SendQueue) { m.Budget.Watch(q) }
 func (m SocketMemory) Unwatch(q *rawio.SendQueue) { m.Budget.Unwatch(q) }
 
 // Charge implements rawio.Budget.
-func (m SocketMemory) Charge(heap, kernel int64) {
-	kernelmem.Add(kernel)
-	m.Budget.Charge(memory.Egress, heap+kernel)
+func (m SocketMemory) Charge(heapBytes, kernel int64) {
+	heap.AddKernel(kernel)
+	m.Budget.Charge(memory.Egress, heapBytes+kernel)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker"
-	"felix.dev/felix/internal/base/gctune"
+	"felix.dev/felix/internal/base/heap"
 	"felix.dev/felix/internal/cli/settings"
 )
 
@@ -73,8 +73,8 @@ func brokerCommand() *cobra.Command {
 }
 
 func (o *brokerOptions) serve(ctx context.Context, in io.Reader, out, log io.Writer) (err error) {
-	stopTuning := gctune.Start() // match the GC settings of felix serve
-	defer stopTuning()
+	stopMonitor := heap.Monitor() // manage the heap as felix serve does
+	defer stopMonitor()
 	var b *broker.Broker
 	var r *connectInfo
 	var dir string

@@ -14,8 +14,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/auth"
-	"felix.dev/felix/internal/base/fragmentation"
-	"felix.dev/felix/internal/base/gctune"
+	"felix.dev/felix/internal/base/heap"
 	"felix.dev/felix/internal/text/parse"
 	"felix.dev/felix/internal/text/term"
 )
@@ -75,10 +74,8 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 		setPodZone(cmd.Context(), &cfg, o.config, a.env.Sources.Getenv)
 		restoreLimit := limitGoMemory(&cfg, o.config)
 		defer restoreLimit()
-		stopMeasuring := fragmentation.Measure()
-		defer stopMeasuring()
-		stopTuning := gctune.Start()
-		defer stopTuning()
+		stopMonitor := heap.Monitor()
+		defer stopMonitor()
 		return a.serve(cmd.Context(), cfg)
 	}
 	return cmd

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"felix.dev/felix/broker"
-	"felix.dev/felix/internal/base/kernelmem"
+	"felix.dev/felix/internal/base/heap"
 )
 
 // defaultGoLimitFile is the file beside the configuration in which the operator repeats the GOMEMLIMIT that it derived
@@ -20,7 +20,7 @@ const defaultGoLimitFile = "default-gomemlimit"
 func limitGoMemory(cfg *broker.Config, configFile string) (restore func()) {
 	value := os.Getenv("GOMEMLIMIT")
 	if value != "" && !isDefaultGoLimit(value, configFile) {
-		return kernelmem.Deduct(false)
+		return heap.DeductKernel(false)
 	}
 	previous := debug.SetMemoryLimit(math.MaxInt64)
 	limit, known := cfg.GoMemoryLimit()
@@ -28,7 +28,7 @@ func limitGoMemory(cfg *broker.Config, configFile string) (restore func()) {
 		limit = previous
 	}
 	debug.SetMemoryLimit(limit)
-	stop := kernelmem.Deduct(known || value == "")
+	stop := heap.DeductKernel(known || value == "")
 	return func() {
 		stop()
 		debug.SetMemoryLimit(previous)

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"felix.dev/felix/internal/base/fragmentation"
+	"felix.dev/felix/internal/base/heap"
 )
 
 func TestStoredDataLeavesMemoryForClients(t *testing.T) {
@@ -56,9 +56,9 @@ func TestReclaimsRingsLastAndOnlyAsNeeded(t *testing.T) {
 }
 
 func TestRingsMakeRoomForHeapFragmentation(t *testing.T) {
-	defer fragmentation.Bytes.Store(0)
+	defer heap.Fragmentation.Store(0)
 	for _, c := range []struct{ fragmented, wantRings int64 }{{200, 1200}, {1000, 300}, {5000, 0}} {
-		fragmentation.Bytes.Store(c.fragmented)
+		heap.Fragmentation.Store(c.fragmented)
 		b := New(3200, nil)
 		b.Register(Rings, func(n int64) { b.Release(Rings, min(n, b.Used(Rings))) })
 		b.Charge(Rings, 1200)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	"felix.dev/felix/internal/base/kernelmem"
+	"felix.dev/felix/internal/base/heap"
 )
 
 // Percentages of a process's memory limit.
@@ -49,7 +49,7 @@ func (l Limit) Go() int64 { return percent(l.Bytes, goPercent) }
 func Detect() (Limit, error) {
 	host, _ := memlimit.FromSystem() // 0 if unknown
 	cgroup, err := memlimit.FromCgroup()
-	l := smallest(int64(min(host, math.MaxInt64)), int64(min(cgroup, math.MaxInt64)), kernelmem.FixedLimit())
+	l := smallest(int64(min(host, math.MaxInt64)), int64(min(cgroup, math.MaxInt64)), heap.FixedLimit())
 	if err != nil && !errors.Is(err, memlimit.ErrNoLimit) {
 		return l, fmt.Errorf("memory: read the cgroup's limit: %w", err)
 	}

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"felix.dev/felix/internal/base/fragmentation"
+	"felix.dev/felix/internal/base/heap"
 )
 
 // reclaimSlack makes a pass free 1/reclaimSlack of the budget more than necessary, so that passes are infrequent.
@@ -55,7 +55,7 @@ func (b *Budget) Register(p Purpose, reclaim Reclaimer) (remove func()) {
 // reclaimLimit returns the total above which memory is reclaimed. The memory outside the budget absorbs some heap
 // fragmentation, and caches make room for the rest. Fragmentation alone never causes a refusal.
 func (b *Budget) reclaimLimit() int64 {
-	return b.Limit() - min(max(fragmentation.Bytes.Load()-b.Limit()/16, 0), b.Limit()/2)
+	return b.Limit() - min(max(heap.Fragmentation.Load()-b.Limit()/16, 0), b.Limit()/2)
 }
 
 // reclaim runs the reclaimers until the total is below reclaimLimit. It returns at once if another pass is running,

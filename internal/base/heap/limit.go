@@ -1,4 +1,4 @@
-package kernelmem
+package heap
 
 import (
 	"math"
@@ -11,7 +11,7 @@ const stepBytes = 8 << 20
 
 var (
 	used, deducted atomic.Int64
-	active         atomic.Pointer[deduction] // nil unless Deduct is active
+	active         atomic.Pointer[deduction] // nil unless DeductKernel is active
 )
 
 type deduction struct {
@@ -27,16 +27,16 @@ func (d *deduction) wake() {
 	}
 }
 
-// Add changes the kernel memory in use by n bytes. It does not block.
-func Add(n int64) {
+// AddKernel changes the kernel memory in use by n bytes. It does not block.
+func AddKernel(n int64) {
 	drift := used.Add(n) - deducted.Load()
 	if d := active.Load(); d != nil && max(drift, -drift) >= stepBytes {
 		d.wake()
 	}
 }
 
-// Resize replaces the limit if Deduct is active, but never exceeds a limit that the user chose. It does not block.
-func Resize(limit int64) {
+// ResizeLimit replaces the limit if DeductKernel is active, but never exceeds a limit that the user chose. It does not block.
+func ResizeLimit(limit int64) {
 	if d := active.Load(); d != nil {
 		d.limit.Store(min(limit, d.fixed))
 		d.wake()
@@ -51,10 +51,10 @@ func FixedLimit() int64 {
 	return debug.SetMemoryLimit(-1)
 }
 
-// Deduct subtracts the kernel memory from the current limit, up to a third of it, until stop is called. The limit is
-// resizable if it was derived from the available memory, and not chosen by the user. Deduct does nothing while there is
+// DeductKernel subtracts the kernel memory from the current limit, up to a third of it, until stop is called. The limit is
+// resizable if it was derived from the available memory, and not chosen by the user. DeductKernel does nothing while there is
 // no limit, or if another call is active.
-func Deduct(resizable bool) (stop func()) {
+func DeductKernel(resizable bool) (stop func()) {
 	initial := debug.SetMemoryLimit(-1)
 	d := &deduction{fixed: initial, changed: make(chan struct{}, 1)}
 	if resizable {

@@ -1,4 +1,4 @@
-package fragmentation
+package heap
 
 import (
 	"runtime"
@@ -7,6 +7,7 @@ import (
 )
 
 func TestMeasuresThePagesThatSurvivorsKeepInUse(t *testing.T) {
+	t.Setenv("GOGC", "100") // the tuner waits for collections, which happen outside the bubble
 	objects := make([]*[256]byte, 1<<16)
 	for i := range objects {
 		objects[i] = new([256]byte)
@@ -16,13 +17,13 @@ func TestMeasuresThePagesThatSurvivorsKeepInUse(t *testing.T) {
 	}
 	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
-		stop := Measure()
+		stop := Monitor()
 		synctest.Wait()
-		if got := Bytes.Load(); got < 12<<20 {
-			t.Errorf("Bytes: got %d, want at least 12 MiB", got)
+		if got := Fragmentation.Load(); got < 12<<20 {
+			t.Errorf("Fragmentation: got %d, want at least 12 MiB", got)
 		}
-		if stop(); Bytes.Load() != 0 {
-			t.Errorf("Bytes after stop: got %d, want 0", Bytes.Load())
+		if stop(); Fragmentation.Load() != 0 {
+			t.Errorf("Fragmentation after stop: got %d, want 0", Fragmentation.Load())
 		}
 	})
 	runtime.KeepAlive(objects)

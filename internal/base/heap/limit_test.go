@@ -1,4 +1,4 @@
-package kernelmem
+package heap
 
 import (
 	"math"
@@ -11,10 +11,10 @@ func TestGoLimitExcludesKernelMemory(t *testing.T) {
 	const limit = 900 << 20
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
 	synctest.Test(t, func(t *testing.T) {
-		stop := Deduct(false)
+		stop := DeductKernel(false)
 		defer stop()
 		for _, step := range []struct{ addMiB, wantMiB int64 }{{1, 900}, {99, 800}, {500, 600}, {-600, 900}} {
-			Add(step.addMiB << 20)
+			AddKernel(step.addMiB << 20)
 			synctest.Wait()
 			if got := debug.SetMemoryLimit(-1) >> 20; got != step.wantMiB {
 				t.Errorf("after adding %d MiB, the limit is %d MiB, want %d", step.addMiB, got, step.wantMiB)
@@ -36,11 +36,11 @@ func TestResizeNeverExceedsTheUsersLimit(t *testing.T) {
 		{false, 2 * limit, limit - kernel, limit},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			stop := Deduct(c.resizable)
+			stop := DeductKernel(c.resizable)
 			defer stop()
-			Add(kernel)
-			defer Add(-kernel)
-			Resize(c.to)
+			AddKernel(kernel)
+			defer AddKernel(-kernel)
+			ResizeLimit(c.to)
 			synctest.Wait()
 			if got := debug.SetMemoryLimit(-1); got != c.want || FixedLimit() != c.wantFixed {
 				t.Errorf("%+v: got the limit %d and the fixed limit %d", c, got, FixedLimit())

@@ -1,8 +1,10 @@
-package gctune
+package heap
 
 import (
 	"runtime"
+	"runtime/debug"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"felix.dev/felix/internal/testkit"
@@ -58,7 +60,7 @@ var garbage []byte
 
 func TestTunerFollowsTheProcess(t *testing.T) {
 	t.Setenv("GOGC", "")
-	stop := Start()
+	stop := Monitor()
 	testkit.Eventually(t, "an idle process has a lower goal", func() bool { return gogc() < defaultPercent })
 	testkit.Eventually(t, "a busy process has the default", func() bool {
 		garbage = make([]byte, 16*mib)
@@ -71,10 +73,17 @@ func TestTunerFollowsTheProcess(t *testing.T) {
 }
 
 func TestGOGCDisablesTheTuner(t *testing.T) {
-	t.Setenv("GOGC", "100")
-	before := runtime.NumGoroutine()
-	defer Start()()
-	if runtime.NumGoroutine() > before {
-		t.Error("the tuner is running")
-	}
+	t.Setenv("GOGC", "150")
+	const chosen = 150
+	defer debug.SetGCPercent(debug.SetGCPercent(chosen))
+	synctest.Test(t, func(t *testing.T) {
+		stop := Monitor()
+		time.Sleep(quietInterval)
+		if got := gogc(); got != chosen {
+			t.Errorf("GOGC of an idle process: got %d, want %d", got, chosen)
+		}
+		if stop(); gogc() != chosen {
+			t.Errorf("GOGC after stop: got %d, want %d", gogc(), chosen)
+		}
+	})
 }
