@@ -14,6 +14,7 @@
 #   hack/need.sh kcat      a Kafka client, for the Kafka tests
 #   hack/need.sh java      a JDK and Maven, for Apache Kafka and its Java client
 #   hack/need.sh curl
+#   hack/need.sh jq
 #   hack/need.sh shellcheck
 set -euo pipefail
 
@@ -24,7 +25,7 @@ has() {
 	nodejs) command -v node && command -v npm ;;
 	java) command -v javac && command -v mvn ;;
 	browser) command -v chromium && command -v firefox-esr && command -v ps && { command -v nginx || command -v /usr/sbin/nginx; } ;;
-	shellcheck | curl | kcat) command -v "$1" ;;
+	shellcheck | curl | jq | kcat) command -v "$1" ;;
 	link) command -v vde_switch && command -v wirefilter && command -v ip && command -v nsenter ;;
 	netns) command -v ip && command -v unshare ;;
 	pgbouncer) command -v pgbouncer || command -v /usr/sbin/pgbouncer ;;
@@ -38,19 +39,19 @@ has() {
 	esac >/dev/null 2>&1
 }
 
-what=${1:?usage: hack/need.sh cc|python|postgres|pgbouncer|node|nodejs|browser|link|netns|kcat|java|curl|shellcheck}
+what=${1:?usage: hack/need.sh cc|python|postgres|pgbouncer|node|nodejs|browser|link|netns|kcat|java|curl|jq|shellcheck}
 case $what in
 cc) packages=(gcc libc6-dev) ;;
 python) packages=(python3 python3-venv) ;;
 nodejs) packages=(nodejs npm) ;;
 java) packages=(default-jdk-headless maven) ;;
 browser) packages=(chromium firefox-esr fonts-liberation nginx procps) ;;
-shellcheck | curl | pgbouncer | kcat) packages=("$what") ;;
+shellcheck | curl | jq | pgbouncer | kcat) packages=("$what") ;;
 link) packages=(vde-switch vde-wirefilter iproute2 util-linux) ;;
 netns) packages=(iproute2 util-linux) ;;
 postgres) packages=(postgresql postgresql-client) ;;
 node) packages=(containerd containernetworking-plugins runc nftables iproute2 util-linux procps openssl) ;;
-*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, pgbouncer, node, nodejs, browser, link, netns, kcat, java, curl or shellcheck" >&2; exit 2 ;;
+*) echo "hack/need.sh: unknown dependency '$what'; expected cc, python, postgres, pgbouncer, node, nodejs, browser, link, netns, kcat, java, curl, jq or shellcheck" >&2; exit 2 ;;
 esac
 has "$what" && exit 0
 

@@ -65,7 +65,7 @@ func TestLaptop(t *testing.T) {
 	if out, err := exec.CommandContext(ctx, "git", "clone", "--quiet", root, clone).CombinedOutput(); err != nil {
 		t.Fatalf("git clone: %v\n%s", err, out)
 	}
-	s := Shell{Dir: clone, Env: cleanEnv(), Ready: func(out string) bool { return strings.Contains(out, " is serving.") }}
+	s := Shell{Dir: clone, Env: cleanEnv(), Ready: isServing}
 	for _, page := range pages(t) {
 		if expectedOutput[page] == nil && !strings.Contains(readFile(t, page), "<!-- test: "+Laptop) {
 			continue

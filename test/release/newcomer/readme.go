@@ -12,6 +12,7 @@ import (
 const (
 	Laptop  = "laptop"
 	Cluster = "cluster"
+	Example = "example"
 )
 
 // ClusterPage is the page whose cluster path the end-to-end tests run. README.md shows an excerpt of it.
@@ -28,10 +29,15 @@ type Block struct {
 	File string
 	// Server is set if the commands run until Ctrl-C.
 	Server bool
+	// Fails is set if the last command must fail.
+	Fails bool
+	// Output is what the page shows as the block's output, if anything. Varies is set if its numbers differ between runs.
+	Output string
+	Varies bool
 }
 
 var (
-	markerPattern = regexp.MustCompile(`^<!-- test: ([a-z]+)(, until Ctrl-C)?(?:, file ([a-z_./]+))? -->$`)
+	markerPattern = regexp.MustCompile(`^<!-- test: ([a-z]+)(?:, (until Ctrl-C|fails|output|output varies)|, file ([a-z0-9_./-]+))? -->$`)
 	fence         = "```"
 )
 
@@ -57,14 +63,21 @@ func parse(text string) (map[string][]Block, error) {
 	paths := map[string][]Block{}
 	var marker []string // submatches of the last marker, until its block begins
 	var current *Block  // the marked block being read
-	var path string
+	var path, kind, indent string
 	inside := false
 	for i, line := range strings.Split(text, "\n") {
+		if !inside { // a block in a list is indented
+			indent = line[:len(line)-len(strings.TrimLeft(line, " "))]
+		}
+		line = strings.TrimPrefix(line, indent)
 		fenced := strings.HasPrefix(line, fence)
 		switch {
 		case inside && fenced:
 			if inside = false; current != nil {
-				paths[path] = append(paths[path], *current)
+				var err error
+				if paths[path], err = addBlock(paths[path], *current, kind); err != nil {
+					return nil, err
+				}
 				current = nil
 			}
 		case inside && current != nil:
@@ -72,8 +85,8 @@ func parse(text string) (map[string][]Block, error) {
 		case inside:
 		case fenced:
 			if inside = true; marker != nil {
-				path = marker[1]
-				current = &Block{Line: i + 2, Server: marker[2] != "", File: marker[3]}
+				path, kind = marker[1], marker[2]
+				current = &Block{Line: i + 2, Server: kind == "until Ctrl-C", Fails: kind == "fails", File: marker[3]}
 				marker = nil
 			}
 		case marker != nil:
@@ -82,7 +95,7 @@ func parse(text string) (map[string][]Block, error) {
 			if marker = markerPattern.FindStringSubmatch(line); marker == nil {
 				return nil, fmt.Errorf("%d: %q is no mark", i+1, line)
 			}
-			if marker[1] != Laptop && marker[1] != Cluster {
+			if marker[1] != Laptop && marker[1] != Cluster && marker[1] != Example {
 				return nil, fmt.Errorf("%d: there is no path %q", i+1, marker[1])
 			}
 		}
@@ -91,6 +104,19 @@ func parse(text string) (map[string][]Block, error) {
 		return nil, fmt.Errorf("%d: the last block has no end", strings.Count(text, "\n"))
 	}
 	return paths, nil
+}
+
+// addBlock appends b to a path. An output block becomes part of the preceding block instead.
+func addBlock(path []Block, b Block, kind string) ([]Block, error) {
+	if !strings.HasPrefix(kind, "output") {
+		return append(path, b), nil
+	}
+	last := len(path) - 1
+	if last < 0 || path[last].Output != "" || path[last].File != "" {
+		return nil, fmt.Errorf("%d: an output block must follow a block of commands", b.Line)
+	}
+	path[last].Output, path[last].Varies = b.Text, kind == "output varies"
+	return path, nil
 }
 
 // Commands returns the block's non-empty lines, with shell comments removed.

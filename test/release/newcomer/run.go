@@ -66,6 +66,9 @@ func (s Shell) runScript(ctx context.Context, blocks []Block) ([]string, error) 
 		if i > 0 {
 			script.WriteString("printf '\\036'\n")
 		}
+		if b.Fails {
+			b.Text = "if {\n" + b.Text + "}; then echo 'got success, want a failure'; exit 1; fi\n"
+		}
 		if b.File == "" {
 			script.WriteString(b.Text)
 			continue

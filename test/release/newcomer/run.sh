@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# suite: newcomer waits 20 The demos, and the commands of the README and the getting-started pages in a clone of HEAD
+# suite: newcomer waits 20 The demos, and the commands of the README and the manual
 #
 # It counts as busy so that it never overlaps the unit tests, one of which also uses the default ports.
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
-for need in kcat curl python; do hack/need.sh $need; done
+for need in kcat curl jq python; do hack/need.sh $need; done
 data=$(mktemp -d)
 trap 'rm -rf "$data"' EXIT
 # These share the default ports, so they run one at a time.
