@@ -194,7 +194,7 @@ func (s *shard) writeWithRetry(skip func(), apply func() error) bool {
 // recoverLog prepares a shard for the next attempt after a failed append, by reopening or repairing its log.
 // It returns err, joined with any error from the recovery. The caller must hold s.mu.
 func (s *shard) recoverLog(err error) error {
-	_, damaged := errors.AsType[*seglog.CorruptionError](err)
+	damaged := isCorruption(err)
 	incomplete := s.log.Next() < s.Mark()
 	if !damaged && !incomplete && (errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed)) {
 		if openErr := s.withNewEpoch(s.log.reopen); openErr != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/format/logpage"
 )
 
 const (
@@ -18,7 +19,7 @@ const (
 )
 
 // errNoRecords means that a peer cannot supply the requested records.
-var errNoRecords = errors.New("replica: fetch: the peer does not have the records")
+var errNoRecords = fmt.Errorf("replica: fetch: %w", logpage.ErrNoRecords)
 
 // backfill fetches the records that a shard's log lacks, one page at a time. Committed records are identical
 // on every broker, apart from compaction, so any peer can supply them. The caller must hold the shard's mu.
@@ -181,97 +182,13 @@ func (f *backfill) withConn(ctx context.Context, node string, use func(net.Conn)
 }
 
 func (f *backfill) fetchFrom(ctx context.Context, node string, c net.Conn) error {
-	g, lastLogged := f.s.g, time.Now()
-	for !f.s.dropped.Load() {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		before, resets := f.next(), f.resetCount
-		if err := f.fetchPage(ctx, c); err != nil {
-			return err
-		}
-		if f.next() == before && f.resetCount == resets && !f.done() {
-			return errNoRecords
-		}
-		if f.done() {
-			if f.bytes > 0 {
-				g.cfg.Log.Info("fetched missing records", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.next())
-			}
-			return nil
-		}
-		if time.Since(lastLogged) >= fetchLogInterval {
-			lastLogged = time.Now()
-			g.cfg.Log.Info("fetching missing records", "shard", f.s.key, "from", node, "bytes", f.bytes, "offset", f.next(), "of", f.upTo)
-		}
-	}
-	return ErrNoShard
+	return logpage.Copy(ctx, &peerCopy{backfill: f, node: node, conn: c, loggedAt: time.Now()})
 }
 
 func (f *backfill) requestPage(ctx context.Context, c net.Conn, from uint64) (p page, err error) {
 	q := fetchRequest{group: f.s.g.cfg.Group, key: f.s.key, from: from, maxBytes: uint32(f.s.g.cfg.FetchBytes)}
 	p, f.buf, err = fetchRoundTrip(ctx, c, q, f.buf)
 	return p, err
-}
-
-func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
-	at, fromStart := max(f.next(), f.oldest), f.rebuild && f.staged == nil
-	if fromStart {
-		at = f.oldest
-	}
-	p, err := f.requestPage(ctx, c, at)
-	if err != nil {
-		return err
-	}
-	switch p.status {
-	case statusNoShard:
-		if f.applied == 0 || p.next < f.applied {
-			return errNoRecords
-		}
-		return f.reset(f.upTo) // a later Raft entry drops the shard, so its records are not needed
-	case statusTooOld:
-		if p.oldest <= at || p.next < f.upTo {
-			return errNoRecords
-		}
-		f.oldest = p.oldest // the reset waits for a response with records or the shard's newest time
-		return f.fetchPage(ctx, c)
-	case statusOK:
-	default:
-		return errNoRecords
-	}
-	newest := p.cutPlaceholder(at)
-	if p.next < f.upTo || len(p.records) == 0 && at < f.upTo {
-		return errNoRecords // the peer lacks the records too
-	}
-	if end, inside := seglog.GapEnd(p.records, at); inside {
-		// Earlier releases can report an oldest offset inside a gap record, so restart after the gap.
-		return f.reset(end)
-	}
-	if fromStart || f.next() < f.oldest {
-		if err := f.reset(at); err != nil {
-			return err
-		}
-	}
-	if err := f.s.inheritNewestTime(newest); err != nil {
-		return err
-	}
-	switch restart, err := f.accept(&p); {
-	case err != nil:
-		return err
-	case restart:
-		f.s.g.cfg.Log.Info("fetching a shard from its start, because this replica missed tombstones that have been removed",
-			"shard", f.s.key, "offset", f.next(), "purged", p.marks.Purged)
-		return f.stage(f.oldest)
-	}
-	// Also fetch the successors of removed records. If the peer lacks some, they arrive through the Raft log.
-	f.upTo = max(f.upTo, min(p.marks.Point, p.next))
-	return f.append(&p)
-}
-
-func (f *backfill) accept(p *page) (restart bool, _ error) {
-	if f.staged != nil {
-		return f.staged.accept(p), nil
-	}
-	return f.s.acceptCopy(p)
 }
 
 // reset restarts the fetch at base. It empties the log, unless the log still has needed records. Call reset only after a
@@ -293,12 +210,8 @@ func (f *backfill) reset(base uint64) error {
 	return nil
 }
 
-// append appends a page's records, skipping any that were already fetched.
-func (f *backfill) append(p *page) error {
-	records, err := seglog.RecordsFrom(p.records, f.next())
-	if err != nil {
-		return fmt.Errorf("%w: %w", errFetchProtocol, err)
-	}
+// append appends records to the log or the staged copy.
+func (f *backfill) append(records []seglog.Record, marks seglog.CompactionMarks) (err error) {
 	if len(records) == 0 {
 		return nil
 	}
@@ -312,7 +225,7 @@ func (f *backfill) append(p *page) error {
 		return f.s.log.Append(records)
 	}
 	if err = f.staged.checkSpace(f.s, int64(n)); err == nil {
-		err = f.staged.append(records, p.marks)
+		err = f.staged.append(records, marks)
 	}
 	if err != nil {
 		f.unstage()

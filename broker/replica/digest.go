@@ -50,7 +50,7 @@ func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBy
 			d.Oldest = old.Oldest
 			return d, nil
 		}
-		if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
+		if isCorruption(err) {
 			s.onCorruption(err)
 		}
 		if err != nil {

@@ -51,7 +51,7 @@ func TestFetchStartsAfterTrimmedGap(t *testing.T) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		f := backfill{s: s, upTo: gap.Next(), oldest: 5}
-		if err := f.fetchPage(t.Context(), local); err != nil || !f.done() {
+		if err := f.fetchFrom(t.Context(), "b", local); err != nil || !f.done() {
 			t.Errorf("the log ends at %d: %v", s.log.Next(), err)
 		}
 	})

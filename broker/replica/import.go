@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"felix.dev/felix/broker/seglog"
@@ -51,7 +50,7 @@ func (g *Group) Records(key ShardKey, from uint64, maxBytes int) ([]seglog.Recor
 		return nil, ErrNoShard
 	}
 	records, _, err := s.log.Records(from, maxBytes, nil)
-	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
+	if isCorruption(err) {
 		s.onCorruption(err)
 	}
 	return records, err

@@ -36,7 +36,7 @@ func (s *shard) readStored(from uint64, maxBytes int, buf []byte) (records []seg
 	} else {
 		records, buf, err = s.log.Records(from, maxBytes, buf)
 	}
-	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
+	if isCorruption(err) {
 		s.onCorruption(err)
 	}
 	if err == nil && s.epoch.Load() != epoch { // the marks may belong to other records

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/quorum"
-	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/base/background"
 )
@@ -158,7 +156,7 @@ func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, fro
 	st.Oldest, st.Sealed = max(st.Oldest, e.state.Oldest), st.Sealed || e.state.Sealed
 	e.state, e.applied = st.ReplicaState, st.applied
 	// The install clears the shard's need for repair, so a log that is known to be corrupt must be fetched again now.
-	_, damaged := errors.AsType[*seglog.CorruptionError](s.repairCause())
+	damaged := isCorruption(s.repairCause())
 	f := backfill{s: s, upTo: st.Next, oldest: st.Oldest, rebuild: damaged, sender: from, applied: index}
 	if err = f.run(ctx); err == nil {
 		err = s.sync(st.Next)

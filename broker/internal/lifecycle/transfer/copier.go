@@ -7,13 +7,10 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/cluster"
-	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/backend/local"
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
-	"felix.dev/felix/broker/replica"
 	"felix.dev/felix/broker/route"
-	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/base/sleep"
 )
 
@@ -217,103 +214,6 @@ func (c *copier) copyImportedProducers(ctx context.Context) error {
 		return err
 	}
 	return c.dst.Checkpoint(c.newestMicros)
-}
-
-// copyRecords copies pages until one reaches the end of the owner's log.
-func (c *copier) copyRecords(ctx context.Context) error {
-	log := c.dst.Log()
-	var backlog backlogTrend
-	for {
-		if err := c.pace(ctx); err != nil {
-			return err
-		}
-		size, exempt := min(max(c.throttle.pageBytes(), c.credit), maxPageBytes), c.src.noStatus && log.Next() >= c.initialEnd
-		if exempt || c.phase != phaseBulk {
-			size = maxPageBytes
-		}
-		from, before := log.Next(), log.Stats().AppendedBytes
-		end, err := c.copyPage(ctx, from, size)
-		if err != nil {
-			return err
-		}
-		n := log.Stats().AppendedBytes - before
-		if exempt {
-			c.credit += n
-		}
-		c.charge(n)
-		c.logBytes = max(c.logBytes-n, 0)
-		if c.src.noStatus {
-			c.logBytes = estimateBytes(from, log.Next(), end, n)
-		}
-		switch {
-		case log.Next() >= end:
-			return nil
-		case log.Next() <= from && c.needProducers: // the copy has restarted
-			backlog = backlogTrend{}
-		case log.Next() == from:
-			return fmt.Errorf("the owner returned no record for offset %d", from)
-		case backlog.stuck(time.Now(), c.throttledAt, end-log.Next()):
-			return fmt.Errorf("%w: the copy is %d offsets behind and has not gained for %v; %s", cluster.ErrOutrun, end-log.Next(), backlogWindow, outrunRemedy)
-		}
-	}
-}
-
-// copyPage copies about size bytes of records and returns the end of the owner's log.
-func (c *copier) copyPage(ctx context.Context, from uint64, size int64) (end uint64, _ error) {
-	c.Env.Memory.Charge(memory.Replication, size)
-	defer c.Env.Memory.Release(memory.Replication, size)
-	page, err := c.src.read(ctx, from, int(size))
-	if err != nil {
-		return 0, err
-	}
-	return page.Next, c.appendPage(page)
-}
-
-// estimateBytes extrapolates the size of the offsets [next, end) from a page of n bytes with the offsets [from, next).
-func estimateBytes(from, next, end uint64, n int64) int64 {
-	if next <= from || end <= next || seglog.MayHaveGap(next, end) {
-		return 0
-	}
-	return int64(float64(n) / float64(next-from) * float64(end-next))
-}
-
-func (c *copier) appendPage(page replica.Page) error {
-	next := c.dst.Log().Next()
-	if page.Oldest > next { // the owner has already deleted the records that follow the copy
-		return c.restartAt(page.Oldest)
-	}
-	// An earlier release can trim its log to the middle of an offset gap. Restart the copy at the end of that gap.
-	if end, inside := seglog.GapEnd(page.Records, next); inside {
-		return c.restartAt(end)
-	}
-	records, err := seglog.RecordsFrom(page.Records, next)
-	if err != nil {
-		return err
-	}
-	switch restart, err := c.dst.Accept(records, page.Compaction); {
-	case err != nil:
-		return err
-	case restart:
-		c.Env.Log.Info("restarting the copy of a shard, because it missed tombstones that have been removed", "from", c.src.move.From, "offset", next)
-		return c.restartAt(page.Oldest)
-	}
-	if point := page.Compaction.Point; point > max(next, c.producersAt) {
-		if c.phase != phaseBulk {
-			return fmt.Errorf("the owner compacted its log up to offset %d while the copy was finishing", point)
-		}
-		c.strippedBelow, c.needProducers = point, true
-	}
-	return c.dst.Append(records, page.Oldest)
-}
-
-// restartAt discards the copied records, and with them the stored producer state. Only the bulk phase is followed by a
-// checkpoint that stores that state again, so in a later phase the attempt fails.
-func (c *copier) restartAt(offset uint64) error {
-	if c.phase != phaseBulk {
-		return fmt.Errorf("the owner removed the records before offset %d while the copy was finishing", offset)
-	}
-	c.needProducers, c.producersAt = true, 0
-	return c.dst.Reset(offset)
 }
 
 // copyState copies the key-value state while the owner records its changes. If the owner cannot do that, the state is
