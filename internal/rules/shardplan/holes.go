@@ -34,13 +34,10 @@ func (r *Reader) Holes(backlogs []Range) (holes []Range) {
 // FirstRemoved returns the lowest offset that a hole can have in a shard with the given first offset. d may be nil.
 // A restored or mirrored shard begins at the oldest record that was copied, so its hole can begin earlier.
 func FirstRemoved(d *wire.StreamDetails, first uint64) uint64 {
-	switch copied := d != nil && d.GroupIncarnation != "" && d.GroupIncarnation != d.Incarnation; {
-	case !copied:
+	if copied := d != nil && d.GroupIncarnation != "" && d.GroupIncarnation != d.Incarnation; !copied {
 		return first
-	case first >= offsetgap.MinEnd: // a shard that is added after a restore begins at the end of a gap
-		return first - first%offsetgap.Unit
 	}
-	return 0
+	return offsetgap.LatestEnd(first) // a shard that is added after a restore begins at the end of a gap
 }
 
 // firstSuccessor returns the first offset of a shard that can follow a delivered record of its key in another shard, or

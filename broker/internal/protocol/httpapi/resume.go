@@ -123,11 +123,11 @@ func (f *follower) reportGap(i int, from wire.Start, start uint64) {
 
 // crossesRestore reports whether a restore or a forced promotion skipped offsets of shard i in a range. The size of the
 // range is not enough, because retention can remove as many records later. The position must also be older than the
-// restore. A promotion preserves the stream's identity, so its range must end where a gap record can.
+// restore. A promotion preserves the stream's identity, so only offsetgap.LatestEnd can identify its range.
 func (f *follower) crossesRestore(i int, from wire.Start, to uint64) bool {
 	fromEarlierStream := f.id.outdated(stream.Identity{Incarnation: f.identity}) && i < len(f.id.cursor) && f.id.cursor[i] == from
 	beforeRestore := f.restored && (from.Offset < seglog.MinGapEnd || fromEarlierStream)
-	return seglog.MayHaveGap(from.Offset, to) && (beforeRestore || offsetgap.CanEndAt(to))
+	return seglog.MayHaveGap(from.Offset, to) && (beforeRestore || offsetgap.LatestEnd(to) == to)
 }
 
 // firstRecord returns the position of the first record that shard i ever had, or earliest if it is unknown.
