@@ -86,6 +86,10 @@ func (r *Repository) precedingBackupHasAll(ctx context.Context, sel selection) b
 		return false
 	}
 	has := make(map[string]bool)
-	_, err = r.readManifest(ctx, ids[i], visitor{chunk: func(chunk) {}, stream: func(s *streamBackup) { has[s.Incarnation] = true }})
+	_, err = r.readManifest(ctx, ids[i], visitor{
+		reset:  func() { clear(has) },
+		chunk:  func(chunk) {},
+		stream: func(s *streamBackup) { has[s.Incarnation] = true },
+	})
 	return err == nil && !slices.ContainsFunc(sel.streams, func(s *restoreSource) bool { return s.backup != sel.id || !has[s.Incarnation] })
 }

@@ -21,6 +21,8 @@ type visitor struct {
 	chunk func(chunk)
 	// stream, if set, receives each stream after its chunks. The stream is then not stored in the manifest.
 	stream func(*streamBackup)
+	// reset, if set, discards the parts received so far, because the manifest is read again.
+	reset func()
 }
 
 // decodeManifest reads and verifies a manifest. A read error from r is returned unchanged.

@@ -130,6 +130,7 @@ func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex
 	b, lacking := &backupUsage{intactStreams: make(map[string]string)}, false
 	var missing []object // the first missing object of each stream
 	b.manifest, err = r.readManifest(ctx, id, visitor{
+		reset: func() { *b, lacking, missing = backupUsage{intactStreams: make(map[string]string)}, false, nil },
 		chunk: func(c chunk) {
 			i, intact := stored.find(c.object)
 			if i >= 0 {

@@ -85,7 +85,20 @@ func (r *Repository) selectIDs(ctx context.Context, id string) ([]string, error)
 	return []string{id}, nil
 }
 
+// readManifest reads an invalid manifest twice, because a proxy may have changed only one download. No checksum covers
+// the format and version, so such a change can also make the manifest look foreign or newer.
 func (r *Repository) readManifest(ctx context.Context, id string, v visitor) (*manifest, error) {
+	m, err := r.downloadManifest(ctx, id, v)
+	if !isUnusable(err) || errors.Is(err, objstore.ErrArchived) {
+		return m, err
+	}
+	if v.reset != nil {
+		v.reset()
+	}
+	return r.downloadManifest(ctx, id, v)
+}
+
+func (r *Repository) downloadManifest(ctx context.Context, id string, v visitor) (*manifest, error) {
 	file, _, err := r.Store.Open(ctx, manifestKey(id))
 	if err != nil {
 		return nil, err

@@ -74,7 +74,7 @@ type selection struct {
 
 // readSources returns a backup's streams with the given names, or all its streams if names is empty.
 func (r *Repository) readSources(ctx context.Context, id string, names []admin.Name) (m *manifest, sources []*restoreSource, err error) {
-	m, err = r.readManifest(ctx, id, visitor{stream: func(s *streamBackup) {
+	m, err = r.readManifest(ctx, id, visitor{reset: func() { sources = nil }, stream: func(s *streamBackup) {
 		if len(names) == 0 || slices.Contains(names, s.Spec.Name) {
 			sources = append(sources, &restoreSource{streamBackup: *s, backup: id})
 		}

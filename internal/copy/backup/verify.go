@@ -25,6 +25,7 @@ func (r *Repository) List(ctx context.Context) ([]Summary, error) {
 		var problem, streamProblem error
 		sum := Summary{ID: id}
 		m, err := r.readManifest(ctx, id, visitor{
+			reset: func() { sum, problem, streamProblem = Summary{ID: id}, nil, nil },
 			chunk: func(c chunk) {
 				if sum.add(c); problem == nil {
 					problem = stored.checkObject(ctx, c.object)
