@@ -38,10 +38,10 @@ type ShardRef struct {
 	PageVersion int
 	// HoldTombstones makes ReadLog delay the next removal of the shard's tombstones by 10s, so that a slow copy can finish.
 	HoldTombstones bool
-	// MaxBytes, with StoredPages, makes ReadLog return a page for a mirror. Only its first two records can exceed that
-	// size, which is at most 8 MiB.
+	// MaxBytes is the size of the page that ReadLog returns. It defaults to 1 MiB and is at most 8 MiB. Only the first two
+	// records can exceed it.
 	MaxBytes int
-	// Wait, at most 10s, delays ReadLog while the committed mark is WaitFor. If it still is, a mirror's page is empty.
+	// Wait, at most 10s, delays ReadLog while the committed mark is WaitFor. If it still is, the page is empty.
 	Wait    time.Duration
 	WaitFor uint64
 	// Epoch is the Mirror.Epoch that a standby must have to accept an import.
@@ -60,7 +60,8 @@ type LogPage struct {
 	HasState bool
 	// Compaction is set if Records were read from a compacted log.
 	Compaction LogCompaction
-	// Shards and SealedEpoch are the stream's shard count and the shard's newest seal after a read with MaxBytes.
+	// Shards and SealedEpoch are the stream's shard count and the shard's newest seal after the read. Both are 0 if
+	// a power loss may still remove the records.
 	Shards, SealedEpoch uint32
 }
 
@@ -118,6 +119,9 @@ const ReasonStreamDeleted = "stream_deleted"
 
 // ReasonFirstOffset is the reason of a conflict error if a Postgres stream cannot be restored at its original offset.
 const ReasonFirstOffset = "first_offset_differs"
+
+// ReasonUnequalShards is the reason of an error if RestoreRequest.UnequalShards needs a format version that is not finalized.
+const ReasonUnequalShards = "unequal_shards"
 
 const (
 	logContentType = "application/vnd.felix.log.v1"

@@ -212,11 +212,11 @@ paths:
           schema: {type: integer, format: uint64}
         - name: max_bytes
           in: query
-          description: With page version 2, the size of a page for a mirror, up to 8 MiB. The first two records can exceed it.
+          description: Size of the page, 1 MiB by default and up to 8 MiB. The first two records can exceed it.
           schema: {type: integer, format: uint64}
         - name: wait_ms
           in: query
-          description: Time to wait while the committed mark is `wait_for`, up to 10 seconds.
+          description: Time to wait while the committed mark is `wait_for`, up to 10 seconds. The page is empty unless the mark passes that offset.
           schema: {type: integer, format: uint64}
         - name: wait_for
           in: query
@@ -241,10 +241,10 @@ paths:
               description: Marks and size of a compacted log, as in `point=9, cleaned=9, purged=4, bytes=512`.
               schema: {type: string}
             Felix-Shards:
-              description: Shard count after a read with `max_bytes`.
+              description: Shard count after the read. Omitted if the broker could not sync the records.
               schema: {type: integer, format: uint32}
             Felix-Sealed-Epoch:
-              description: Newest epoch that the shard had sealed after such a read.
+              description: Newest epoch that the shard had sealed after the read.
               schema: {type: integer, format: uint32}
             Felix-Has-State:
               description: Present if the shard also has state.

@@ -136,7 +136,7 @@ func digest(data []byte) string {
 }
 
 func hasLog(spec *admin.StreamSpec) bool {
-	return spec.Durability == string(catalog.Durable) || spec.Durability == string(catalog.Quorum)
+	return catalog.StreamSpec{Durability: catalog.Durability(spec.Durability)}.HasLog()
 }
 
 // encode returns the contents of the manifest file, after verifying that they can be decoded.

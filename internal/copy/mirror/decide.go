@@ -35,7 +35,7 @@ func (p pair) settingsRolledBack() bool {
 
 // logShards returns the number of shards whose records can be copied.
 func logShards(st *admin.Stream) int {
-	if st == nil || st.Spec.Durability != string(catalog.Durable) && st.Spec.Durability != string(catalog.Quorum) {
+	if st == nil || !(catalog.StreamSpec{Durability: catalog.Durability(st.Spec.Durability)}).HasLog() {
 		return 0
 	}
 	return int(st.Spec.Shards)
@@ -148,8 +148,8 @@ const errLayout = transientError("shards are being added to the source")
 // checkPage returns an error unless a page can continue a standby's shard that ends at end.
 func checkPage(page *admin.LogPage, end uint64, dst *admin.Stream) error {
 	switch {
-	case page.Shards == 0: // the page is neither synced nor confirmed by a leader
-		return errors.New("the response lacks the Felix-Shards header; upgrade all brokers of the source, and check that no proxy removes it")
+	case page.Shards == 0: // the page may be unsynced, or from a deposed leader
+		return errors.New("the response lacks the Felix-Shards header; check the source shard for a disk failure, upgrade all brokers of the source, and check that no proxy removes it")
 	case page.NextOffset < end:
 		return stopError{reason: fmt.Sprintf("the source has diverged: it lost records and ends at offset %d, but the standby ends at %d", page.NextOffset, end)}
 	case page.OldestOffset > end:

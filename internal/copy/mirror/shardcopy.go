@@ -63,32 +63,8 @@ func (c *shardCopy) transfer(ctx context.Context, next func(context.Context, *pa
 	defer c.setBehind(false)
 	pages := make(chan *page)
 	g, readCtx := errgroup.WithContext(ctx)
-	g.Go(func() error {
-		compared := false
-		for p := range pages {
-			var err error
-			if len(p.Records) > 0 && (p.end > p.start || !p.isLast() || !compared) {
-				err = c.importPage(ctx, p)
-			}
-			if p.release(); err != nil {
-				return err
-			}
-			compared = true
-			imported(p)
-		}
-		return nil
-	})
-	p, err := c.readFirst(readCtx, end)
-	for err == nil {
-		select {
-		case pages <- p:
-			end = p.end
-			p, err = next(readCtx, p)
-		case <-readCtx.Done():
-			p.release()
-			err = readCtx.Err()
-		}
-	}
+	g.Go(func() error { return c.importPages(ctx, pages, imported) })
+	end, err = c.readPages(readCtx, end, next, pages)
 	close(pages)
 	if importErr := g.Wait(); importErr != nil {
 		err = importErr
@@ -97,6 +73,41 @@ func (c *shardCopy) transfer(ctx context.Context, next func(context.Context, *pa
 		return nil
 	}
 	return c.stopOnConflict(ctx, end, err)
+}
+
+// readPages sends the pages that follow end until a read fails. It returns the end of the last page sent.
+func (c *shardCopy) readPages(ctx context.Context, end uint64, next func(context.Context, *page) (*page, error), pages chan<- *page) (uint64, error) {
+	p, err := c.readFirst(ctx, end)
+	if err != nil {
+		return end, err
+	}
+	for {
+		select {
+		case pages <- p:
+			end = p.end
+		case <-ctx.Done():
+			p.release()
+			return end, ctx.Err()
+		}
+		if p, err = next(ctx, p); err != nil {
+			return end, err
+		}
+	}
+}
+
+func (c *shardCopy) importPages(ctx context.Context, pages <-chan *page, imported func(*page)) error {
+	compared := false
+	for p := range pages {
+		onlyOverlaps := p.end == p.start && p.isLast()
+		if len(p.Records) == 0 || onlyOverlaps && compared {
+			p.release()
+		} else if err := c.importPage(ctx, p); err != nil {
+			return err
+		}
+		compared = true
+		imported(p)
+	}
+	return nil
 }
 
 func (c *shardCopy) setBehind(behind bool) {
@@ -117,7 +128,9 @@ func (c *shardCopy) standbyEnd(ctx context.Context, slots *semaphore.Weighted) (
 	return end, wrap("read the end of the standby", err)
 }
 
+// importPage imports and releases a page.
 func (c *shardCopy) importPage(ctx context.Context, p *page) error {
+	defer p.release()
 	ref := c.dst
 	ref.Source = p.Compaction
 	return wrap("import records", withSlot(ctx, c.limits.imports, func(ctx context.Context) error {
@@ -147,8 +160,7 @@ func (c *shardCopy) readFirst(ctx context.Context, end uint64) (*page, error) {
 		if p, err = c.read(ctx, end, overlap, 0); err != nil || p.end > end || overlap == 1 {
 			return p, err
 		}
-		err = c.importPage(ctx, p) // has no new record
-		if p.release(); err != nil {
+		if err := c.importPage(ctx, p); err != nil { // the page has no new record
 			return nil, err
 		}
 	}
@@ -228,10 +240,13 @@ func (c *shardCopy) confirmEnd(ctx context.Context, end uint64, overtaken bool) 
 		}
 	}
 	actual, err := c.standbyEnd(ctx, c.limits.imports)
-	if err == nil && actual != end {
-		err = transientError("the end of the standby has moved")
+	if err != nil {
+		return err
 	}
-	return err
+	if actual != end {
+		return transientError("the end of the standby has moved")
+	}
+	return nil
 }
 
 // copyBounds removes the records that the source has removed, and copies its compaction marks.

@@ -99,7 +99,9 @@ func (a Backups) BeginRestore(ctx context.Context, req admin.RestoreRequest) (ad
 	if a.Capabilities.Enabled(capability.ShardLimits) {
 		cmd.Spec.ShardBytes = sizelimit.AfterRestore(&spec)
 	} else if req.UnequalShards {
-		return admin.Stream{}, fatalError(admin.CodeInvalidRequest, `"unequal_shards" requires format version %d`, capability.ShardLimits.Version())
+		err := fatalError(admin.CodeInvalidRequest, `"unequal_shards" requires format version %d`, capability.ShardLimits.Version())
+		err.Detail = &admin.Detail{Reason: admin.ReasonUnequalShards} // released commands match the quoted field instead
+		return admin.Stream{}, err
 	}
 	s, _, err := a.Registry.CreateFrom(ctx, cmd)
 	if err != nil {

@@ -3,7 +3,6 @@ package adminapi
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
-	"felix.dev/felix/broker/internal/state/groups"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
@@ -21,12 +19,7 @@ import (
 	"felix.dev/felix/internal/format/shardstate"
 )
 
-const (
-	logTimeout = 20 * time.Second
-	// maxGaps limits a shard's offset gaps; an import that exceeds it is rejected. Each earlier restore or recovery
-	// left one gap. The time to append and reopen grows quadratically with the gaps, and blocks the Raft group.
-	maxGaps = 1000
-)
+const logTimeout = 20 * time.Second
 
 type logOp string
 
@@ -63,7 +56,7 @@ type logRequest struct {
 	// Attached means that the Records of the request and its response are peer attachments. It requires format version 8.
 	Attached bool `json:"attached,omitempty"`
 
-	// These fields serve mirrors. See admin.ShardRef.
+	// See admin.ShardRef for these fields.
 	MaxBytes int             `json:"max_bytes,omitempty"`
 	WaitMS   int64           `json:"wait_ms,omitempty"`
 	WaitFor  uint64          `json:"wait_for,omitempty"`
@@ -140,7 +133,7 @@ func (a Streams) runOnShard(ctx context.Context, method string, req shardOperati
 }
 
 func hasMetadata(page []byte) bool {
-	records, _ := logpage.Parse(page) // a malformed page is rejected later, by toImport
+	records, _ := logpage.Parse(page) // a malformed page is rejected later, by the import
 	return slices.ContainsFunc(records, func(r seglog.Record) bool { return r.HasMetadata() })
 }
 
@@ -174,128 +167,47 @@ func (req *logRequest) findShard(streams *registry.Registry) (*catalog.Entry, ba
 	return s.Entry, s.Status(int(req.Shard))
 }
 
-func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (resp logResponse) {
-	var err error
-	switch e, st := req.findShard(streams); {
-	case st.Problem != nil:
-		err = fatalError(admin.CodeStorage, "%s", st.Problem)
-	case st.Route.Local == nil || st.Shard.Archive == nil:
-		err = unavailableError("the shard has no available leader or owner")
-	case (req.Op == opRead || req.Op == opReadState) && e.Restore.Pending:
-		err = unavailableError("the restore of the stream is incomplete")
-	case req.Op == opRead && !req.Stored && shrinksToFit(&e.Spec):
-		err = fatalError(admin.CodeRefused, "a restore without the stream's compaction or storage compression could lose records to its size limit, "+
-			"so reading its log requires page_version=2; upgrade the felix command")
-	case req.Op == opRead:
-		if req.HoldTombstones {
-			st.Shard.Cleaning().NoteCopy()
-		}
-		if req.Stored && req.MaxBytes > 0 {
-			resp, err = req.readForMirror(ctx, streams, st.Shard)
-		} else {
-			resp, err = readLog(st.Shard, req.Offset, req.Stored)
-		}
-	case req.Op == opWait:
-		resp.Next = awaitMark(ctx, st.Shard.Shard, req.Offset, time.Duration(req.WaitMS)*time.Millisecond)
-	case req.Op == opBounds:
-		resp.Bounds, err = readBounds(ctx, st.Shard)
-	case req.Op == opFollow, req.Op == opImport && req.Epoch != 0:
-		resp.Next, err = req.runOnStandby(ctx, e, st.Shard)
-	case req.Op == opReadState:
-		resp, err = readState(ctx, st.Shard, req.Cursor)
-	case req.Op == opReadStandbyState, req.Op == opImportPositions, req.Op == opImportAllState, req.Op == opImportProducers:
-		resp, err = req.copyState(ctx, e, st.Shard)
-	case req.Op == opImportState:
-		resp, err = importState(ctx, e, st.Shard, req)
-	default:
-		var in stream.Import
-		if in, err = req.toImport(e, st.Shard.GapCount(), st.Shard.Mark(), st.Shard.Now()); err == nil && e.Restore.Pending && st.Shard.Mark() < in.SkipTo {
-			err = groups.Truncate(ctx, st.Shard.Shard, st.Shard.Mark(), e.ShardHistory, req.GroupPolicies)
-			if err == nil {
-				err = describeFinalControlRun(ctx, st.Shard)
-			}
-		}
-		if err == nil {
-			resp.Next, err = st.Shard.Archive.Import(ctx, in)
-		}
+func (req *logRequest) run(ctx context.Context, streams *registry.Registry) logResponse {
+	e, st := req.findShard(streams)
+	if st.Problem != nil {
+		return logResponse{Error: fatalError(admin.CodeStorage, "%s", st.Problem)}
 	}
+	if st.Route.Local == nil || st.Shard.Archive == nil {
+		return logResponse{Error: unavailableError("%v", errShardNotServed)}
+	}
+	resp, err := req.runOperation(ctx, streams, e, st.Shard)
 	if err != nil {
 		return logResponse{Error: logError(err)}
 	}
 	return resp
 }
 
-func (req *logRequest) toImport(e *catalog.Entry, gaps int, mark uint64, now time.Time) (stream.Import, error) {
-	resume := e.Restore.ResumeOffset
-	switch {
-	case !e.Restore.Pending && (req.Op != opFinish || resume == 0):
-		return stream.Import{}, notRestoringError(e)
-	case req.Op == opFinish && mark < req.Offset:
-		return stream.Import{}, fatalError(admin.CodeConflict, "shard %d ends at offset %d instead of %d", req.Shard, mark, req.Offset)
-	case req.Op == opFinish:
-		return stream.Import{SkipTo: resume, TimeMicros: now.UnixMicro()}, nil
-	}
-	records, err := logpage.Parse(req.Records)
-	if n := len(records); n > 0 && records[n-1].Next() >= resume {
-		err = fmt.Errorf("the records reach the resume offset %d", resume)
-	}
-	if err != nil {
-		return stream.Import{}, fatalError(admin.CodeInvalidRequest, "%v", err)
-	}
-	return stream.Import{Records: records}, checkGaps(records, gaps, mark)
-}
-
-// checkGaps enforces maxGaps for an import into a shard with the given number of gaps and committed mark.
-func checkGaps(records []seglog.Record, gaps int, mark uint64) error {
-	for i := range records {
-		if records[i].Kind != seglog.KindGap || records[i].Base < mark {
-			continue
+func (req *logRequest) runOperation(ctx context.Context, streams *registry.Registry, e *catalog.Entry, s *backend.Shard) (logResponse, error) {
+	switch req.Op {
+	case opRead:
+		return req.readLog(ctx, streams, e, s)
+	case opWait:
+		return logResponse{Next: awaitMark(ctx, s.Shard, req.Offset, time.Duration(req.WaitMS)*time.Millisecond)}, nil
+	case opBounds:
+		return readBounds(ctx, s)
+	case opImport:
+		if req.Epoch != 0 {
+			return req.runOnStandby(ctx, e, s, req.importPage)
 		}
-		if gaps++; gaps > maxGaps {
-			return fatalError(admin.CodeInvalidRequest, "a shard cannot import more than %d offset gaps", maxGaps)
-		}
+		return req.restorePage(ctx, e, s)
+	case opFinish:
+		return req.finishRestore(ctx, e, s)
+	case opFollow:
+		return req.runOnStandby(ctx, e, s, req.followBounds)
+	case opReadState:
+		return readState(ctx, e, s, req.Cursor)
+	case opImportState:
+		return importState(ctx, e, s, req)
+	case opReadStandbyState, opImportPositions, opImportAllState, opImportProducers:
+		return req.copyState(ctx, e, s)
+	default:
+		return logResponse{}, fatalError(admin.CodeInvalidRequest, "the broker that serves the shard lacks the log operation %.40q; upgrade it", req.Op)
 	}
-	return nil
-}
-
-// shrinksToFit reports whether a stream's size limit would delete more records without the settings that the backups of
-// earlier releases omit.
-func shrinksToFit(spec *catalog.StreamSpec) bool {
-	return (spec.Compaction.Enabled || spec.StorageCompression != "") && spec.Retention.MaxBytes > 0 && spec.Retention.OnFull != catalog.RejectNew
-}
-
-func readLog(s *backend.Shard, from uint64, stored bool) (logResponse, error) {
-	oldest, mark := s.Oldest(), s.Mark()
-	resp := logResponse{Oldest: min(oldest, mark), Next: mark, State: s.Tables().Revision() > 0}
-	if from = max(from, oldest); from >= mark {
-		return resp, nil
-	}
-	records, marks, err := s.Archive.StoredRecords(from, logpage.TargetBytes)
-	if err == nil && !stored && !logpage.Plain(records...) {
-		records, err = s.Archive.Records(from, logpage.TargetBytes)
-	}
-	if err != nil {
-		return resp, err
-	}
-	if resp.Compaction = describeCompaction(s, marks); resp.Compaction.Point > 0 && !stored {
-		return resp, fatalError(admin.CodeRefused, "the log is compacted, which requires page_version=2; upgrade the felix command")
-	}
-	records = slices.DeleteFunc(records, func(r seglog.Record) bool { return r.Base >= mark })
-	if len(records) == 0 {
-		return resp, fmt.Errorf("the local log lacks committed offset %d", from)
-	}
-	records, err = seglog.RecordsFrom(records, from)
-	resp.Records = logpage.Append(nil, records...)
-	return resp, err
-}
-
-// describeCompaction combines a log's marks with the shard's state, because an imported log has no marks until it is cleaned.
-func describeCompaction(s *backend.Shard, marks seglog.CompactionMarks) logCompaction {
-	point, purged := max(marks.Point, s.Tables().Compaction().Before), s.Tables().PurgedBeforeRestore()
-	if point == 0 {
-		return logCompaction{}
-	}
-	return logCompaction{Point: point, Cleaned: max(marks.Cleaned, purged), Purged: max(marks.Purged, purged), LogBytes: s.Info().LogBytes}
 }
 
 // logError converts err to an admin API error. Unknown errors are retryable, because every request is idempotent.

@@ -78,7 +78,10 @@ func (s backupStore) ReadState(ctx context.Context) (shardstate.View, error) {
 	return statecopy.Consistent(view), err
 }
 
-func readState(ctx context.Context, s *backend.Shard, cursor string) (logResponse, error) {
+func readState(ctx context.Context, e *catalog.Entry, s *backend.Shard, cursor string) (logResponse, error) {
+	if e.Restore.Pending {
+		return logResponse{}, restorePendingError()
+	}
 	if cursor == admin.CursorFirstPage {
 		view, err := backupStore{s.Shard}.ReadState(ctx)
 		if err != nil {

@@ -1,10 +1,13 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/seglog"
@@ -15,41 +18,74 @@ import (
 // recordOverhead is at least the size of a record's header in a page.
 const recordOverhead = 42
 
-// readForMirror is like readLog with stored records, but a standby can rely on the page: its records survive a power
-// loss, and an end at or below the requested offset is not that of a deposed leader.
-func (req *logRequest) readForMirror(ctx context.Context, streams *registry.Registry, s *backend.Shard) (resp logResponse, err error) {
+// readLog returns a page for a backup or a mirror. An end at or below the requested offset is not that of a deposed
+// leader. If the response has a shard count, its records survive a power loss.
+func (req *logRequest) readLog(ctx context.Context, streams *registry.Registry, e *catalog.Entry, s *backend.Shard) (resp logResponse, _ error) {
+	if e.Restore.Pending {
+		return resp, restorePendingError()
+	}
+	if !req.Stored && shrinksToFit(&e.Spec) {
+		return resp, fatalError(admin.CodeRefused, "a restore without the stream's compaction or storage compression could lose records to its size limit, "+
+			"so reading its log requires page_version=2; upgrade the felix command")
+	}
+	if req.HoldTombstones {
+		s.Cleaning().NoteCopy()
+	}
 	if s.Mark() <= req.Offset {
 		if err := s.ConfirmMark(ctx); err != nil {
 			return resp, err
 		}
 	}
-	resp = logResponse{Oldest: s.Oldest(), Next: s.Mark(), State: s.Tables().Revision() > 0}
-	resp.Oldest = min(resp.Oldest, resp.Next)
-	marks := s.Segments.CompactionMarks()
-	if from := max(req.Offset, resp.Oldest); max(from, req.WaitFor) < resp.Next {
-		var records []seglog.Record
-		if records, marks, err = readPage(s.Archive, from, resp.Next, req.MaxBytes); err == nil && s.CommitsBeforeSync.Load() {
-			err = s.Segments.Sync()
+	resp, end, err := req.readCommitted(s)
+	if err != nil {
+		return resp, err
+	}
+	if s.CommitsBeforeSync.Load() && s.Segments.Durable() < end {
+		switch err := s.Segments.Sync(); {
+		case errors.Is(err, seglog.ErrClosed):
+			return resp, err
+		case err != nil:
+			return resp, nil //nolint:nilerr // a backup can still rescue the records, and a mirror rejects a page without a shard count
 		}
-		resp.Records = logpage.Append(nil, records...)
-		s.Segments.WriteBehind() // a Raft snapshot's large sync would add to the lag
 	}
-	resp.Compaction, resp.SealedEpoch = describeCompaction(s, marks), s.SealedEpoch()
-	if e := streams.Stored(req.Name.CatalogName()); e != nil {
-		resp.Shards = e.Spec.Shards
+	resp.SealedEpoch = s.SealedEpoch()
+	if newest := streams.Stored(req.Name.CatalogName()); newest != nil {
+		resp.Shards = newest.Spec.Shards
 	}
-	return resp, err
+	return resp, nil
 }
 
-// readPage returns up to maxBytes of the records in [from, end). The first record may only overlap the standby, so the
-// second can exceed maxBytes too, provided that the page can be imported.
-func readPage(log backend.Archive, from, end uint64, maxBytes int) (page []seglog.Record, marks seglog.CompactionMarks, _ error) {
-	for size, expanded := 0, 0; from < end && (len(page) < 2 || size < maxBytes); {
-		records, read, err := log.StoredRecords(from, max(1, min(maxBytes-size, logpage.TargetBytes)))
-		if err == nil {
-			records, err = seglog.RecordsFrom(records, from)
+// readCommitted returns the requested page and the offset after its last record, which is 0 if it is empty.
+func (req *logRequest) readCommitted(s *backend.Shard) (resp logResponse, end uint64, _ error) {
+	oldest, mark := s.Oldest(), s.Mark()
+	resp = logResponse{Oldest: min(oldest, mark), Next: mark, State: s.Tables().Revision() > 0}
+	from := max(req.Offset, oldest)
+	if max(from, req.WaitFor) >= mark {
+		// A standby can end below its compaction point. A backup would then expect records up to that point.
+		if c := describeCompaction(s, s.Segments.CompactionMarks()); c.Point <= mark {
+			resp.Compaction = c
 		}
-		if err == nil && len(records) == 0 {
+		return resp, 0, nil
+	}
+	records, marks, err := req.readPage(s.Archive, from, mark)
+	if err != nil {
+		return resp, 0, err
+	}
+	if resp.Compaction = describeCompaction(s, marks); resp.Compaction.Point > 0 && !req.Stored {
+		return resp, 0, fatalError(admin.CodeRefused, "the log is compacted, which requires page_version=2; upgrade the felix command")
+	}
+	resp.Records = logpage.Append(nil, records...)
+	s.Segments.WriteBehind() // a Raft snapshot's large sync would add to a mirror's lag
+	return resp, records[len(records)-1].Next(), nil
+}
+
+// readPage returns at least one of the records in [from, end), and up to the requested size. The first record may only
+// overlap the copy, so the second can exceed that size too, provided that the page can be imported.
+func (req *logRequest) readPage(log backend.Archive, from, end uint64) (page []seglog.Record, marks seglog.CompactionMarks, _ error) {
+	maxBytes := cmp.Or(req.MaxBytes, logpage.TargetBytes)
+	for size, expanded := 0, 0; from < end && (len(page) < 2 || size < maxBytes); {
+		records, read, err := req.readRecords(log, from, max(1, min(maxBytes-size, logpage.TargetBytes)))
+		if err == nil && (len(records) == 0 || records[0].Base >= end) {
 			err = fmt.Errorf("the local log lacks committed offset %d", from)
 		}
 		switch {
@@ -73,6 +109,34 @@ func readPage(log backend.Archive, from, end uint64, maxBytes int) (page []seglo
 	return page, marks, nil
 }
 
+// readRecords reads the log once, in the requested page version.
+func (req *logRequest) readRecords(log backend.Archive, from uint64, maxBytes int) ([]seglog.Record, seglog.CompactionMarks, error) {
+	records, marks, err := log.StoredRecords(from, maxBytes)
+	if err == nil && !req.Stored && !logpage.Plain(records...) {
+		records, err = log.Records(from, maxBytes)
+	}
+	if err != nil {
+		return nil, marks, err
+	}
+	records, err = seglog.RecordsFrom(records, from)
+	return records, marks, err
+}
+
+// shrinksToFit reports whether a stream's size limit would delete more records without the settings that the backups of
+// earlier releases omit.
+func shrinksToFit(spec *catalog.StreamSpec) bool {
+	return (spec.Compaction.Enabled || spec.StorageCompression != "") && spec.Retention.MaxBytes > 0 && spec.Retention.OnFull != catalog.RejectNew
+}
+
+// describeCompaction combines a log's marks with the shard's state, because an imported log has no marks until it is cleaned.
+func describeCompaction(s *backend.Shard, marks seglog.CompactionMarks) logCompaction {
+	point, purged := max(marks.Point, s.Tables().Compaction().Before), s.Tables().PurgedBeforeRestore()
+	if point == 0 {
+		return logCompaction{}
+	}
+	return logCompaction{Point: point, Cleaned: max(marks.Cleaned, purged), Purged: max(marks.Purged, purged), LogBytes: s.Info().LogBytes}
+}
+
 // ReadBounds implements admin.StandbyLogs.
 func (a Backups) ReadBounds(ctx context.Context, shard admin.ShardRef) (admin.LogBounds, error) {
 	req, err := a.newLogRequest(ctx, shard, opBounds)
@@ -83,13 +147,13 @@ func (a Backups) ReadBounds(ctx context.Context, shard admin.ShardRef) (admin.Lo
 	return resp.Bounds, err
 }
 
-func readBounds(ctx context.Context, s *backend.Shard) (admin.LogBounds, error) {
+func readBounds(ctx context.Context, s *backend.Shard) (logResponse, error) {
 	oldest := min(s.Oldest(), s.Mark()) // before the state, so that the headers are not those of an earlier trim
 	view, err := s.ReadState(ctx)
 	trim, _ := view.Get(shardstate.TableShard, shardstate.KeyTrim)
 	c := describeCompaction(s, s.Segments.CompactionMarks())
-	return admin.LogBounds{
+	return logResponse{Bounds: admin.LogBounds{
 		Oldest: max(oldest, trim.Version), Trimmed: trim.Version, TrimHeaders: trim.Value, Compacted: c.Point, Purged: c.Purged,
 		Kept: view.Kept().Below(c.Purged).Encode(), // a promoted standby checks the later tombstones against its own shards
-	}, err
+	}}, err
 }

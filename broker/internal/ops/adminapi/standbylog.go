@@ -35,25 +35,27 @@ func (req *logRequest) enterStandby(ctx context.Context, e *catalog.Entry, s *ba
 	return stream.OnStandby(ctx, epoch), s.Role().CheckStandby(epoch)
 }
 
-// runOnStandby runs opImport or opFollow, and returns the standby's end.
-func (req *logRequest) runOnStandby(ctx context.Context, e *catalog.Entry, s *backend.Shard) (uint64, error) {
+// runOnStandby runs an operation in the request's mirror epoch, and returns the standby's end.
+func (req *logRequest) runOnStandby(
+	ctx context.Context, e *catalog.Entry, s *backend.Shard, operation func(context.Context, *catalog.Entry, *backend.Shard) error,
+) (logResponse, error) {
 	ctx, err := req.enterStandby(ctx, e, s)
-	switch {
-	case err != nil:
-	case req.Op == opFollow:
-		err = req.followBounds(ctx, e, s)
-	case len(req.Records) > 0:
-		err = req.importPage(ctx, s)
-	default:
-		if err = s.ConfirmMark(ctx); err == nil {
-			err = describeFinalControlRun(ctx, s) // an earlier import may have been interrupted
-		}
+	if err != nil {
+		return logResponse{}, err
 	}
-	return s.Mark(), err
+	err = operation(ctx, e, s)
+	return logResponse{Next: s.Mark()}, err
 }
 
 // importPage appends the new records of a page. Each append fails if a concurrent import has moved the end that was checked.
-func (req *logRequest) importPage(ctx context.Context, s *backend.Shard) error {
+// An empty page confirms the standby's end.
+func (req *logRequest) importPage(ctx context.Context, _ *catalog.Entry, s *backend.Shard) error {
+	if len(req.Records) == 0 {
+		if err := s.ConfirmMark(ctx); err != nil {
+			return err
+		}
+		return describeFinalControlRun(ctx, s) // an earlier import may have been interrupted
+	}
 	records, err := logpage.Parse(req.Records)
 	if err != nil {
 		return fatalError(admin.CodeInvalidRequest, "%v", err)

@@ -55,7 +55,7 @@ func (req *logRequest) copyState(ctx context.Context, e *catalog.Entry, s *backe
 	source := statecopy.Source{Incarnation: e.Incarnation, Shard: req.Shard, Turn: e.Mirror.Turn}
 	switch m := &e.Mirror; {
 	case e.Restore.Pending:
-		err = unavailableError("the restore of the stream is incomplete")
+		err = restorePendingError()
 	case req.Op == opImportProducers:
 		resp.Records, err = req.importProducers(ctx, e, s)
 	case req.Op == opReadStandbyState && len(req.Records) > 0 && req.Records[0] == producersTag:
