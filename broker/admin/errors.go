@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/rules/oldbroker"
 )
 
 // Code identifies the kind of error. Most codes are shared with the wire protocol.
@@ -79,10 +80,7 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Code == e.Code && t.Message == ""
 }
 
-const (
-	reasonUnknownPath = "unknown_path"
-	unknownPathText   = "no such path" // releases up to 6f55db56 send no reason, and their message starts with this
-)
+const reasonUnknownPath = "unknown_path"
 
 // IsUnknownPath reports whether err means that the broker lacks the requested route, as an earlier release may.
 func IsUnknownPath(err error) bool {
@@ -90,7 +88,7 @@ func IsUnknownPath(err error) bool {
 	if ok && e.Detail != nil {
 		return e.Detail.Reason == reasonUnknownPath
 	}
-	return ok && strings.HasPrefix(e.Message, unknownPathText)
+	return ok && oldbroker.LacksPath(e.Message)
 }
 
 const (

@@ -20,7 +20,7 @@ func (s *Server) routes() http.Handler {
 	s.register(mux)
 	s.consoleRoutes(mux)
 	mux.Handle("/", s.wrap(func(_ http.ResponseWriter, r *http.Request) error {
-		e := notFound("%s: %s", unknownPathText, r.URL.Path)
+		e := notFound("no such path: %s", r.URL.Path) // released commands match this text
 		e.Detail = &Detail{Reason: reasonUnknownPath}
 		return e
 	}))

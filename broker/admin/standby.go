@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/rules/oldbroker"
 )
 
 // Standbys creates standby streams and changes their roles. A Config.Backups can implement it. Every method is idempotent.
@@ -215,7 +216,7 @@ func (c *Client) UpdateStandby(ctx context.Context, name Name, req StandbyUpdate
 // dropPlacements removes the placements if err shows that the broker's release lacks them, and reports whether it did.
 // Such a release names the unknown field only in the text of its JSON decoder's error.
 func (l *SourceLayout) dropPlacements(err error) bool {
-	rejected := err != nil && l.Placements != nil && strings.Contains(err.Error(), `"placements"`)
+	rejected := err != nil && l.Placements != nil && oldbroker.RejectsField(err.Error(), "placements")
 	if rejected {
 		l.Placements = nil
 	}

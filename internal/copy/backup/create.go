@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/rules/oldbroker"
 )
 
 // CreateOptions configures a backup.
@@ -105,9 +106,9 @@ func checkStreams(streams []admin.Stream, exclude []admin.Name) error {
 	return nil
 }
 
-// isLost reports whether a shard's only copy is permanently gone. Releases up to 6f55db56 report only the text.
+// isLost reports whether a shard's only copy is permanently gone.
 func isLost(shard admin.Shard) bool {
-	return shard.Reason == admin.ReasonShardLost || strings.Contains(shard.Error, "were lost with its broker's volume")
+	return shard.Reason == admin.ReasonShardLost || oldbroker.LostShard(shard.Error)
 }
 
 // commit completes the backup by writing its manifest, after checking that the chunks exist and the lease is valid.

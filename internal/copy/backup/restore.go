@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/format/logpage"
+	"felix.dev/felix/internal/rules/oldbroker"
 )
 
 // ErrPartial reports that Restore completed all streams except those that the broker rejected.
@@ -176,8 +176,7 @@ func firstOffsetRejection(p *streamRestore, err error) error {
 		return nil
 	case e.Detail != nil && e.Detail.Reason == admin.ReasonFirstOffset:
 		return err
-	// Earlier releases do not set Detail.Reason, so match their error text.
-	case strings.Contains(e.Message, "got 1 first offsets for a Postgres stream"):
+	case oldbroker.RejectsPostgresOffset(e.Message):
 		return fmt.Errorf("stream %s began at offset %d, which the broker cannot check until you upgrade it, "+
 			"so the stream could have other records and lack its consumer groups and commit values", p.request.Spec.Name, p.FirstOffset)
 	}
@@ -302,11 +301,11 @@ func (p *streamRestore) begin(ctx context.Context, b Broker) (admin.Stream, erro
 		request.StateBytes, request.QuorumStateBytes = 0, 0 // earlier releases reject unknown fields
 		st, err = retry(ctx, send)
 	}
-	if isInvalidRequest(err) && strings.Contains(err.Error(), `"sealed"`) {
+	if isInvalidRequest(err) && oldbroker.RejectsField(err.Error(), "sealed") {
 		request.ShardHistory = request.ShardHistory.Unsealed()
 		st, err = retry(ctx, send)
 	}
-	if isInvalidRequest(err) && strings.Contains(err.Error(), `"shard_history"`) {
+	if isInvalidRequest(err) && oldbroker.RejectsField(err.Error(), "shard_history") {
 		request.ShardHistory = nil
 		st, err = retry(ctx, send)
 	}

@@ -2,10 +2,12 @@ package backup
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/rules/oldbroker"
 )
 
 // largestShardBytes returns the size of a stream's largest shard, or 0 if its shards have equal shares of the size limit.
@@ -39,7 +41,12 @@ func announceUnequalShards(plan []streamRestore) (names []string) {
 // unequalShardsRejection returns an error if err rejects the field that announceUnequalShards sets. Earlier releases
 // reject it as unknown.
 func unequalShardsRejection(names []string, err error) error {
-	if !isInvalidRequest(err) || !strings.Contains(err.Error(), `"unequal_shards"`) {
+	e, ok := errors.AsType[*admin.Error](err)
+	if !ok || e.Code != admin.CodeInvalidRequest {
+		return nil
+	}
+	hasReason := e.Detail != nil && e.Detail.Reason == admin.ReasonUnequalShards
+	if !hasReason && !oldbroker.RejectsField(e.Message, "unequal_shards") {
 		return nil
 	}
 	return fmt.Errorf("the brokers would discard records of %s, because a shard exceeds its equal share of the size limit; "+
