@@ -51,7 +51,7 @@ func TestReadSyncsOnlyPagesThatAreNotDurable(t *testing.T) {
 func TestBackupRescuesRecordsThatCannotBeSynced(t *testing.T) {
 	withUnsyncedOrders(t, func(t *testing.T, n *simcluster.Node, d *deployment) {
 		defer n.Kill()
-		n.Disk().Inject(faultfs.Fault{Op: faultfs.OpDatasync, Name: faultfs.HasSuffix(".log"), Times: -1})
+		n.Disk().Inject(faultfs.Fault{Op: faultfs.OpDatasync, Times: -1})
 		if got := openRepository(t, t.TempDir()).create(d).Records; got != 5 {
 			t.Errorf("back up a log that cannot sync: got %d records, want 5", got)
 		}
