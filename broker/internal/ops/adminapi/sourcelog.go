@@ -40,19 +40,27 @@ func (req *logRequest) readLog(ctx context.Context, streams *registry.Registry, 
 	if err != nil {
 		return resp, err
 	}
-	if s.CommitsBeforeSync.Load() && s.Segments.Durable() < end {
-		switch err := s.Segments.Sync(); {
-		case errors.Is(err, seglog.ErrClosed):
-			return resp, err
-		case err != nil:
-			return resp, nil //nolint:nilerr // a backup can still rescue the records, and a mirror rejects a page without a shard count
-		}
+	if synced, err := syncBelow(s, end); !synced {
+		return resp, err // a mirror rejects a page without a shard count
 	}
 	resp.SealedEpoch = s.SealedEpoch()
 	if newest := streams.Stored(req.Name.CatalogName()); newest != nil {
 		resp.Shards = newest.Spec.Shards
 	}
 	return resp, nil
+}
+
+// syncBelow makes the committed records below end durable, and reports whether they are. A disk failure is no error, so
+// that a backup can still rescue the records.
+func syncBelow(s *backend.Shard, end uint64) (synced bool, _ error) {
+	if !s.CommitsBeforeSync.Load() || s.Segments.Durable() >= end {
+		return true, nil
+	}
+	err := s.Segments.Sync()
+	if errors.Is(err, seglog.ErrClosed) {
+		return false, err
+	}
+	return err == nil, nil
 }
 
 // readCommitted returns the requested page and the offset after its last record, which is 0 if it is empty.
