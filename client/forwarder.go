@@ -70,7 +70,7 @@ type Forwarder struct {
 	// gotResponse is set once the current transport stream has received a response.
 	gotResponse     bool
 	pin             pinner
-	epoch           epochCounter
+	publisherEpoch  epochCounter
 	canNameShard    bool
 	onShardsChanged func(Shards)
 }
@@ -181,7 +181,7 @@ func (f *Forwarder) encodeQueued(out []byte, st *publishStream) []byte {
 		if !st.hasMetadata {
 			records.Meta = nil
 		}
-		out = f.epoch.appendOnce(out)
+		out = f.publisherEpoch.appendOnce(out)
 		if b.Keyed || b.Shards.Count != 0 || b.Exact || f.pin.exact { // an exact pin also applies to batches without a key
 			out = f.pin.appendPin(out, f.client.cfg.Tenant, f.stream, b.Shards, b.Exact)
 		}

@@ -80,7 +80,7 @@ func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	f.next, f.inflight = 0, 0
 	f.canNameShard = st.canNameShard
 	f.pin = pinner{supported: st.canPin}
-	f.epoch.advance(st)
+	f.publisherEpoch.advance(st)
 	f.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() { st.fail(ErrClosed) })
 	defer stop()

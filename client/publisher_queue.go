@@ -42,9 +42,9 @@ type publishQueue struct {
 	writerParked bool
 	wake         chan struct{}
 	// stream is the current transport stream, or nil if there is none.
-	stream *publishStream
-	pin    pinner
-	epoch  epochCounter
+	stream         *publishStream
+	pin            pinner
+	publisherEpoch epochCounter
 	// confirmed is the shard count of the last batch that was acknowledged on this transport stream.
 	confirmed Shards
 	// writeStart is when the Write in progress began, or zero if there is none.
@@ -227,7 +227,7 @@ func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 			b.sequenced, b.sequence = true, q.nextSequence
 			q.nextSequence++
 		}
-		out = q.epoch.appendOnce(out)
+		out = q.publisherEpoch.appendOnce(out)
 		out = q.pin.appendPin(out, p.client.cfg.Tenant, p.stream, b.shards, q.pinsExactly(b))
 		out = wire.AppendPublish(out, &wire.Publish{
 			Acked: !p.cfg.Unacked, RequestID: b.id, AckMode: wire.AckPerBatch,

@@ -245,7 +245,7 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.stream, q.next, q.inflight, q.lateResponses, q.leaveReason = st, 0, 0, 0, nil
 	q.pin, q.singleWriteAt, q.deferredWrite = pinner{supported: st.canPin}, time.Time{}, outgoingWrite{}
 	q.confirmed = Shards{}
-	q.epoch.advance(st)
+	q.publisherEpoch.advance(st)
 	q.p.mu.Unlock()
 	// A publish timeout may have discarded the producer ID since connect. A new ID needs a new transport stream.
 	if q.lacksProducer() {

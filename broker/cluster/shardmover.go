@@ -60,7 +60,7 @@ type incomingMove struct {
 type shardKey struct {
 	incarnation string
 	shard       uint32
-	epoch       uint64
+	ownerEpoch  uint64
 }
 
 func newShardMover(c *Cluster) *shardMover {

@@ -197,7 +197,7 @@ func (s *shard) recoverLog(err error) error {
 	damaged := isCorruption(err)
 	incomplete := s.log.Next() < s.Mark()
 	if !damaged && !incomplete && (errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed)) {
-		if openErr := s.withNewEpoch(s.log.reopen); openErr != nil {
+		if openErr := s.withNewLogVersion(s.log.reopen); openErr != nil {
 			return errors.Join(err, openErr)
 		}
 		incomplete = s.log.Next() < s.Mark()

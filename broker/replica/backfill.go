@@ -92,7 +92,7 @@ func (f *backfill) tryPeers(ctx context.Context, nodes []string) error {
 func (f *backfill) prepare() error {
 	err := f.s.log.Err()
 	if errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed) {
-		if err := f.s.withNewEpoch(f.s.log.reopen); err != nil {
+		if err := f.s.withNewLogVersion(f.s.log.reopen); err != nil {
 			return err
 		}
 		err = f.s.log.Err()

@@ -30,7 +30,7 @@ var (
 
 // readStored is like logpage.Read.
 func (s *shard) readStored(from uint64, maxBytes int, buf []byte) (records []seglog.Record, marks seglog.CompactionMarks, _ []byte, err error) {
-	epoch := s.epoch.Load()
+	logVersion := s.logVersion.Load()
 	if log, ok := s.log.log().(copyableLog); ok {
 		records, marks, buf, err = logpage.Read(log, from, maxBytes, buf)
 	} else {
@@ -39,7 +39,7 @@ func (s *shard) readStored(from uint64, maxBytes int, buf []byte) (records []seg
 	if isCorruption(err) {
 		s.onCorruption(err)
 	}
-	if err == nil && s.epoch.Load() != epoch { // the marks may belong to other records
+	if err == nil && s.logVersion.Load() != logVersion { // the marks may belong to other records
 		return nil, marks, buf, errLogReplaced
 	}
 	return records, marks, buf, err

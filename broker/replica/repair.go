@@ -126,7 +126,7 @@ func isCorruption(err error) bool {
 
 // resetLog empties the log, even if it is corrupt, and restarts it at base.
 func (s *shard) resetLog(base uint64) error {
-	return s.withNewEpoch(func() error {
+	return s.withNewLogVersion(func() error {
 		err := s.log.Reset(base)
 		if isCorruption(err) {
 			if err = s.log.reopenAfter(s.clearLog); err == nil {

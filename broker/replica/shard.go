@@ -28,7 +28,7 @@ type shard struct {
 	sealed        atomic.Bool
 	failure       atomic.Pointer[failure] // why the shard needs repair; nil if the shard is intact
 	dropped       atomic.Bool             // whether the shard was removed from the group
-	epoch         atomic.Uint64           // incremented before and after the log is reset or reopened
+	logVersion    atomic.Uint64           // incremented before and after the log is reset or reopened
 	synced        atomic.Pointer[syncPoint]
 	reservedBytes atomic.Int64 // bytes reserved by pending publishes
 
@@ -63,8 +63,8 @@ type shard struct {
 	results   []stream.Result
 }
 
-// syncPoint records that all records below offset next are durable. It is valid only while shard.epoch equals epoch.
-type syncPoint struct{ epoch, next uint64 }
+// syncPoint records that all records below offset next are durable. It is valid only while the shard has that logVersion.
+type syncPoint struct{ logVersion, next uint64 }
 
 // open opens a shard at the position st. A corrupt or incomplete log is not an error, and is repaired later.
 func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, error) {
@@ -97,11 +97,11 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 	return s, nil
 }
 
-// withNewEpoch runs an operation that may remove records from the log. It invalidates any syncPoint taken
+// withNewLogVersion runs an operation that may remove records from the log. It invalidates any syncPoint taken
 // before or during the operation.
-func (s *shard) withNewEpoch(do func() error) error {
-	s.epoch.Add(1)
-	defer s.epoch.Add(1)
+func (s *shard) withNewLogVersion(do func() error) error {
+	s.logVersion.Add(1)
+	defer s.logVersion.Add(1)
 	return do()
 }
 

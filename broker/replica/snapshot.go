@@ -46,7 +46,7 @@ func (s *snapshot) Persist() ([]byte, error) {
 	for i, k := range s.shards {
 		e := &s.manifest.shards[i]
 		next := e.state.Next
-		if p := k.synced.Load(); e.revision == 0 && p != nil && p.epoch == k.epoch.Load() && p.next >= next {
+		if p := k.synced.Load(); e.revision == 0 && p != nil && p.logVersion == k.logVersion.Load() && p.next >= next {
 			continue
 		}
 		all.Go(func() error {
@@ -83,7 +83,7 @@ func (s *shard) reopenIfFailed() {
 	if s.dropped.Load() || s.g.ctx.Err() != nil || !needsReopen(s.log.Err()) {
 		return
 	}
-	if err := s.withNewEpoch(s.log.reopen); err != nil {
+	if err := s.withNewLogVersion(s.log.reopen); err != nil {
 		s.g.cfg.Log.Warn("cannot reopen a failed log yet", "shard", s.key, "err", err)
 		return
 	}
@@ -100,16 +100,16 @@ func (s *shard) sync(next uint64) error {
 	if s.dropped.Load() {
 		return nil
 	}
-	epoch, end := s.epoch.Load(), s.log.Next()
+	logVersion, end := s.logVersion.Load(), s.log.Next()
 	if end < next {
 		return errMissingRecords
 	}
 	if err := s.log.Sync(); err != nil && !s.dropped.Load() {
 		return err
 	}
-	if s.epoch.Load() != epoch {
+	if s.logVersion.Load() != logVersion {
 		return errMissingRecords // the log was reset or reopened during the sync
 	}
-	s.synced.Store(&syncPoint{epoch, end})
+	s.synced.Store(&syncPoint{logVersion, end})
 	return nil
 }

@@ -10,7 +10,7 @@ func (s *Shard) Lead() {
 		}
 		e.serving.Store(true)
 	}
-	s.state.epoch.Add(1)
+	s.state.leaderEpoch.Add(1)
 	s.subs.leading = true
 }
 

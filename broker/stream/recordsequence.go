@@ -26,10 +26,10 @@ type numberedBatch struct {
 // recordProducer is the state of a producer that numbers its records, as Kafka's producers do. The zero value is an
 // unknown producer.
 type recordProducer struct {
-	epoch  uint16
-	n      uint8                       // number of valid elements in latest
-	stored uint32                      // how many sequence numbers before next are known to be stored
-	latest [recordWindow]numberedBatch // newest first
+	producerEpoch uint16
+	n             uint8                       // number of valid elements in latest
+	stored        uint32                      // how many sequence numbers before next are known to be stored
+	latest        [recordWindow]numberedBatch // newest first
 }
 
 func (r *recordProducer) next() uint32 {
@@ -42,11 +42,11 @@ func (r *recordProducer) check(sequence uint64, count uint32, pipelined bool) (*
 	switch {
 	case r.n == 0 && pipelined:
 		return nil, &RefusedError{Reason: UnknownProducer}
-	case r.n == 0, epoch > r.epoch && first == 0, epoch == r.epoch && first == r.next():
+	case r.n == 0, epoch > r.producerEpoch && first == 0, epoch == r.producerEpoch && first == r.next():
 		return nil, nil
-	case epoch < r.epoch:
+	case epoch < r.producerEpoch:
 		return nil, &RefusedError{Reason: StaleEpoch}
-	case epoch > r.epoch:
+	case epoch > r.producerEpoch:
 		return nil, &RefusedError{Reason: SequenceGap}
 	}
 	for _, b := range r.latest[:r.n] {
@@ -66,8 +66,8 @@ func (r *recordProducer) add(sequence uint64, b batchInfo) {
 		return
 	}
 	epoch, first, _ := wire.UnpackRecordSequence(sequence)
-	if epoch != r.epoch || first != r.next() {
-		*r = recordProducer{epoch: epoch}
+	if epoch != r.producerEpoch || first != r.next() {
+		*r = recordProducer{producerEpoch: epoch}
 	}
 	copy(r.latest[1:], r.latest[:])
 	r.latest[0] = numberedBatch{b.offset, first, b.count}
@@ -98,7 +98,7 @@ func (rs recordProducers) appendSnapshot(b []byte) []byte {
 	for _, id := range slices.Sorted(maps.Keys(rs)) {
 		state := rs[id]
 		b = binary.LittleEndian.AppendUint64(b, id)
-		b = binary.LittleEndian.AppendUint16(b, state.epoch)
+		b = binary.LittleEndian.AppendUint16(b, state.producerEpoch)
 		b = append(binary.LittleEndian.AppendUint32(b, state.stored), state.n)
 		for _, m := range state.latest[:state.n] {
 			b = binary.LittleEndian.AppendUint64(b, m.offset)
@@ -123,7 +123,7 @@ func parseRecordProducers(b []byte) (recordProducers, error) {
 			return nil, errInvalid
 		}
 		id := binary.LittleEndian.Uint64(b)
-		state := recordProducer{epoch: binary.LittleEndian.Uint16(b[8:]), stored: binary.LittleEndian.Uint32(b[10:]), n: b[14]}
+		state := recordProducer{producerEpoch: binary.LittleEndian.Uint16(b[8:]), stored: binary.LittleEndian.Uint32(b[10:]), n: b[14]}
 		if b = b[entry:]; state.n == 0 || state.n > recordWindow || len(b) < int(state.n)*batch {
 			return nil, errInvalid
 		}

@@ -20,11 +20,11 @@ var _ shardstate.Store = (*Shard)(nil)
 
 // committedState holds the key-value tables of a shard as of its committed mark.
 type committedState struct {
-	mu      sync.RWMutex // makes current and the committed mark change together
-	current atomic.Pointer[shardstate.State]
-	epoch   atomic.Uint64
-	freed   bool                             // the shard was deleted and current was cleared; guarded by mu
-	store   atomic.Pointer[shardstate.Store] // the store passed to SetStateStore; nil except on a fed shard
+	mu          sync.RWMutex // makes current and the committed mark change together
+	current     atomic.Pointer[shardstate.State]
+	leaderEpoch atomic.Uint64
+	freed       bool                             // the shard was deleted and current was cleared; guarded by mu
+	store       atomic.Pointer[shardstate.Store] // the store passed to SetStateStore; nil except on a fed shard
 }
 
 // LeaderConfirmer is a Proposer that supports linearizable reads.
@@ -53,7 +53,7 @@ func (s *Shard) LocalState() (shardstate.View, error) {
 	if s.store.isRemote() {
 		return shardstate.View{}, notDurableError()
 	}
-	epoch := s.state.epoch.Load()
+	epoch := s.state.leaderEpoch.Load()
 	s.subs.mu.Lock()
 	end, leads := s.subs.end, s.subs.leading
 	s.subs.mu.Unlock()

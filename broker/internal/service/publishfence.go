@@ -19,10 +19,10 @@ type fenceKey struct {
 
 // publishFence is shared by the open sessions of one publisher.
 type publishFence struct {
-	key      fenceKey
-	sessions int           // guarded by publishFences.mu
-	epoch    atomic.Uint64 // the highest epoch of any session; written under publishFences.mu
-	turn     Budget        // held from the check of a publish's epoch until its shard has queued it
+	key            fenceKey
+	sessions       int           // guarded by publishFences.mu
+	publisherEpoch atomic.Uint64 // the highest epoch of any session; written under publishFences.mu
+	turn           Budget        // held from the check of a publish's epoch until its shard has queued it
 }
 
 // publishFences has at most one entry for each open session.
@@ -40,7 +40,7 @@ func (fs *publishFences) join(key fenceKey, epoch uint64) *publishFence {
 		fs.byKey[key] = f
 	}
 	f.sessions++
-	f.epoch.Store(max(f.epoch.Load(), epoch))
+	f.publisherEpoch.Store(max(f.publisherEpoch.Load(), epoch))
 	return f
 }
 
@@ -58,7 +58,7 @@ func (fs *publishFences) leave(f *publishFence) {
 // SetPublisherEpoch assigns the session to a publisher, and fences that publisher's sessions with a lower epoch.
 func (s *Session) SetPublisherEpoch(publisher, epoch uint64) {
 	previous := s.fence
-	s.fence, s.epoch = s.svc.fences.join(fenceKey{s.principal.Home(), publisher}, epoch), epoch
+	s.fence, s.publisherEpoch = s.svc.fences.join(fenceKey{s.principal.Home(), publisher}, epoch), epoch
 	s.svc.fences.leave(previous)
 }
 
@@ -70,7 +70,7 @@ func (s *Session) Submit(p *Publish, place stream.Place) {
 			return
 		}
 		defer f.turn.Release(1)
-		if s.epoch < f.epoch.Load() {
+		if s.publisherEpoch < f.publisherEpoch.Load() {
 			p.Done(stream.Result{Err: Errorf(wire.CodeInvalidRequest, "the publisher has continued with a higher epoch; nothing was written")})
 			return
 		}

@@ -30,11 +30,11 @@ func NewProducerID() int64 {
 
 // SequencedBatch identifies a batch whose producer numbers its records, as Kafka's producers do. No field is negative.
 type SequencedBatch struct {
-	Stream   stream.Name
-	Shard    uint32
-	Producer int64
-	Epoch    int16
-	First    int32 // sequence number of the first record
+	Stream        stream.Name
+	Shard         uint32
+	Producer      int64
+	ProducerEpoch int16
+	First         int32 // sequence number of the first record
 }
 
 // Pipeline preserves the order of the batches with record sequences that one connection has in flight. A shard accepts
@@ -52,7 +52,7 @@ type Pipeline struct {
 
 	mu        sync.Mutex
 	producers map[SequencedBatch]pipelined // First is 0 in the keys
-	current   map[SequencedBatch]struct{}  // the producers whose last batch was stored; Epoch is also 0
+	current   map[SequencedBatch]struct{}  // the producers whose last batch was stored; ProducerEpoch is also 0
 }
 
 // pipelined is the state of one epoch of a producer in one shard.
@@ -75,7 +75,7 @@ func (b SequencedBatch) key() SequencedBatch {
 }
 
 func (b SequencedBatch) keyOfAllEpochs() SequencedBatch {
-	b.Epoch = 0
+	b.ProducerEpoch = 0
 	return b.key()
 }
 
@@ -89,7 +89,7 @@ func (l *Pipeline) Begin(p *Publish, b SequencedBatch) (oldest bool) {
 		sequencing = wire.PipelinedRecordSequence
 	}
 	p.Records = p.Records.WithSequencing(sequencing)
-	p.HasProducer, p.Producer, p.Sequence = true, uint64(b.Producer), wire.PackRecordSequence(uint16(b.Epoch), uint32(b.First))
+	p.HasProducer, p.Producer, p.Sequence = true, uint64(b.Producer), wire.PackRecordSequence(uint16(b.ProducerEpoch), uint32(b.First))
 	return oldest
 }
 

@@ -15,7 +15,7 @@ func TestBatchCannotOvertakeItsProducersRejectedFirstBatch(t *testing.T) {
 		var l Pipeline
 		begin := func(first int32, want wire.Sequencing) SequencedBatch {
 			t.Helper()
-			b, p := SequencedBatch{Producer: 7, Epoch: 2, First: first}, &Publish{}
+			b, p := SequencedBatch{Producer: 7, ProducerEpoch: 2, First: first}, &Publish{}
 			p.Records = wire.RecordsOf(nil)
 			if l.Begin(p, b); p.Records.Meta.Sequencing() != want || p.Sequence != wire.PackRecordSequence(2, uint32(first)) {
 				t.Fatalf("batch %d has sequencing %d and sequence %x, want sequencing %d", first, p.Records.Meta.Sequencing(), p.Sequence, want)
@@ -36,7 +36,7 @@ func TestBatchCannotOvertakeItsProducersRejectedFirstBatch(t *testing.T) {
 			t.Errorf("an idle producer is remembered: %v", l.producers)
 		}
 
-		l.Refuse(SequencedBatch{Producer: 7, Epoch: 2, First: 1})
+		l.Refuse(SequencedBatch{Producer: 7, ProducerEpoch: 2, First: 1})
 		l.End(begin(2, behind), unknown)
 		time.Sleep(resendWait) // the producer has abandoned the batch
 		l.End(begin(2, first), nil)

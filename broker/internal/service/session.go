@@ -45,7 +45,7 @@ type Session struct {
 	memberDenials   []stream.Name          // streams whose last review denied a Kafka group member, oldest first
 	credentialRound uint64                 // Service.credentialRound (a count of periodic checks) at the last token check
 	fence           *publishFence          // nil until SetPublisherEpoch
-	epoch           uint64
+	publisherEpoch  uint64
 }
 
 // NewSession returns an unauthenticated session. The caller must close it, and must not copy it after first use.

@@ -15,7 +15,7 @@ import (
 
 func TestGoldenMarkers(t *testing.T) {
 	disk := faultfs.New(1)
-	want := Transfer{Epoch: 1, To: "b", Extent: &Extent{End: 2, Last: 3, Revision: 4}, Handovers: map[string]Extent{"a": {End: 5}}}
+	want := Transfer{OwnerEpoch: 1, To: "b", Extent: &Extent{End: 2, Last: 3, Revision: 4}, Handovers: map[string]Extent{"a": {End: 5}}}
 	testkit.Must(t, MarkDeleted(disk, "/d"))
 	testkit.Must(t, MarkVersion(disk, "/d", capability.Baseline))
 	testkit.Must(t, MarkTransferred(disk, "/d", want))

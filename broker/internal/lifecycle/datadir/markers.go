@@ -62,8 +62,8 @@ func MarkServed(fsys vfs.FS, dir string) (bool, error) {
 
 // Transfer is the content of a transfer marker: the owner epoch, the destination broker and the data handed over.
 type Transfer struct {
-	Epoch uint64 `json:"epoch"`
-	To    string `json:"to"`
+	OwnerEpoch uint64 `json:"epoch"`
+	To         string `json:"to"`
 	// Extent describes the shard at the handover. Earlier releases neither write nor read it.
 	Extent *Extent `json:"extent,omitempty"`
 	// Handovers has the extent that each former owner of the shard last handed over. It passes from owner to
@@ -128,7 +128,7 @@ func WasTransferred(fsys vfs.FS, dir string, e *catalog.Entry, shard int) (bool,
 		return false, err
 	}
 	switch p := &e.Places[shard]; {
-	case t.Epoch == p.Epoch && t.To == p.Moving:
+	case t.OwnerEpoch == p.Epoch && t.To == p.Moving:
 		return true, nil
 	case t.To == p.Owner:
 		if err := fsys.Rename(filepath.Join(dir, transferMarkerFile), filepath.Join(dir, receiptFile)); err != nil {

@@ -17,12 +17,12 @@ func pathOf(c shardstate.Change) string { return string([]byte{byte(c.Table)}) +
 
 // cursor is a standby's request for a page. The standby stores its next cursor in shardstate.KeyCopy.
 type cursor struct {
-	epoch    uint64 // the standby's role epoch
-	sequence uint64 // counts the standby's copy commands
-	end      uint64 // the end of the standby's log
-	all      bool   // copy all state instead of group positions
-	tag      uint64 // identifies the source's state in all pages so far; 0 if no one state does
-	from     string // the first path; empty between copies
+	roleEpoch uint64 // the standby's role epoch
+	sequence  uint64 // counts the standby's copy commands
+	end       uint64 // the end of the standby's log
+	all       bool   // copy all state instead of group positions
+	tag       uint64 // identifies the source's state in all pages so far; 0 if no one state does
+	from      string // the first path; empty between copies
 }
 
 func (c cursor) encode() []byte {
@@ -30,14 +30,14 @@ func (c cursor) encode() []byte {
 	if c.all {
 		all = 1
 	}
-	return codec.AppendField(codec.AppendUvarints([]byte{formatVersion}, c.epoch, c.sequence, c.end, all, c.tag), []byte(c.from))
+	return codec.AppendField(codec.AppendUvarints([]byte{formatVersion}, c.roleEpoch, c.sequence, c.end, all, c.tag), []byte(c.from))
 }
 
 func readCursor(d *codec.Decoder) cursor {
 	if d.Byte() != formatVersion {
 		d.Fail()
 	}
-	return cursor{epoch: d.Uvarint(), sequence: d.Uvarint(), end: d.Uvarint(), all: d.Bool(), tag: d.Uvarint(), from: readPath(d)}
+	return cursor{roleEpoch: d.Uvarint(), sequence: d.Uvarint(), end: d.Uvarint(), all: d.Bool(), tag: d.Uvarint(), from: readPath(d)}
 }
 
 func readPath(d *codec.Decoder) string { return string(d.Bytes(d.AtMost(1 + shardstate.MaxKeyBytes))) }

@@ -29,7 +29,7 @@ func TestGoldenFiles(t *testing.T) {
 		t.Fatalf("Read: got %x, %v; want %x", got, err, want)
 	}
 	replica := *b
-	_, err = Import{Source: goldenSource, Epoch: 1, All: true, Page: got}.Run(t.Context(), b)
+	_, err = Import{Source: goldenSource, RoleEpoch: 1, All: true, Page: got}.Run(t.Context(), b)
 	testkit.Must(t, err)
 	testkit.Must(t, replica.run(shardstate.Command{Machine: 56, Data: golden(t, "command-v1.bin")}).Err)
 	if replica.Sum() != b.Sum() || !Copied(replica.View) {
@@ -40,10 +40,10 @@ func TestGoldenFiles(t *testing.T) {
 func FuzzCopy(f *testing.F) {
 	f.Add(golden(f, "page-v1.bin"))
 	f.Add(golden(f, "command-v1.bin"))
-	f.Add(cursor{epoch: 1, from: "\x02g"}.encode())
+	f.Add(cursor{roleEpoch: 1, from: "\x02g"}.encode())
 	for _, c := range []shardstate.Change{nativeGroup("g", 99), kafkaGroup("k", 99, 1), entry(shardstate.TableShard, shardstate.KeyTrim, nil, 5)} {
 		for _, all := range []bool{false, true} {
-			f.Add((&page{cursor: cursor{epoch: 1, end: 10, all: all}, source: goldenSource, entries: []shardstate.Change{c}}).encode())
+			f.Add((&page{cursor: cursor{roleEpoch: 1, end: 10, all: all}, source: goldenSource, entries: []shardstate.Change{c}}).encode())
 		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -52,7 +52,7 @@ func FuzzCopy(f *testing.F) {
 			_, _ = Read(t.Context(), a, goldenSource, false, data)
 			a.run(shardstate.Command{Machine: machine, Data: data})
 			role := b.Role()
-			_, err := Import{Source: goldenSource, Epoch: 1, All: all, Page: data}.Run(t.Context(), b)
+			_, err := Import{Source: goldenSource, RoleEpoch: 1, All: all, Page: data}.Run(t.Context(), b)
 			if b.Role() != role || b.Trimmed() != 0 {
 				t.Errorf("import (error %v): got role %+v and trim %d, want %+v and 0", err, b.Role(), b.Trimmed(), role)
 			}

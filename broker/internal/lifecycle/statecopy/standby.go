@@ -16,8 +16,8 @@ import (
 type Import struct {
 	// Source is the stream that the standby follows.
 	Source Source
-	// Epoch is the standby's role epoch as the sender knows it.
-	Epoch uint64
+	// RoleEpoch is the standby's role epoch as the sender knows it.
+	RoleEpoch uint64
 	// All selects all state instead of group positions.
 	All bool
 	// Privileged is as in shardstate.Command.
@@ -32,7 +32,7 @@ func (in Import) Run(ctx context.Context, shard Shard) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := view.Role().CheckStandby(in.Epoch); err != nil {
+	if err := view.Role().CheckStandby(in.RoleEpoch); err != nil {
 		return nil, err
 	}
 	if isSettled(view.State) {
@@ -48,7 +48,7 @@ func (in Import) Run(ctx context.Context, shard Shard) ([]byte, error) {
 		return nil, err
 	case p.source != in.Source:
 		return nil, fmt.Errorf("%w: the page is from %+v, but the standby follows %+v", ErrConflict, p.source, in.Source)
-	case p.epoch != want.epoch || p.sequence != want.sequence || p.all != want.all || p.from != "" && p.from != want.from || p.all && p.end != want.end:
+	case p.roleEpoch != want.roleEpoch || p.sequence != want.sequence || p.all != want.all || p.from != "" && p.from != want.from || p.all && p.end != want.end:
 		return want.encode(), nil
 	}
 	var final []shardstate.Change
@@ -68,7 +68,7 @@ func (in Import) Run(ctx context.Context, shard Shard) ([]byte, error) {
 // nextCursor continues the stored copy if it is of the same kind, and otherwise starts a copy.
 func nextCursor(view shardstate.View, all bool) cursor {
 	stored := storedCursor(view.State)
-	c := cursor{epoch: view.Role().Epoch, sequence: stored.sequence, end: view.Next, all: all}
+	c := cursor{roleEpoch: view.Role().Epoch, sequence: stored.sequence, end: view.Next, all: all}
 	if stored.all == all && (!all || stored.end == c.end) {
 		c.tag, c.from = stored.tag, stored.from
 	}
@@ -90,7 +90,7 @@ func (p *page) store(ctx context.Context, shard Shard, view shardstate.View, pri
 	flush := func() error {
 		next.sequence++
 		c := shardstate.Command{Machine: machine, Privileged: privileged, Data: append(next.encode(), changes...)}
-		_, err := shard.Execute(ctx, c.OnStandby(p.epoch))
+		_, err := shard.Execute(ctx, c.OnStandby(p.roleEpoch))
 		changes = changes[:0]
 		return err
 	}

@@ -106,7 +106,7 @@ type process struct {
 }
 
 func newProcess(from, to *testShard, all bool) *process {
-	return &process{from: from, to: to, in: Import{Epoch: to.Role().Epoch, All: all}}
+	return &process{from: from, to: to, in: Import{RoleEpoch: to.Role().Epoch, All: all}}
 }
 
 func (p *process) step(ctx context.Context) (done bool, err error) {

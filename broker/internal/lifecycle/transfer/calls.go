@@ -24,7 +24,7 @@ const (
 type pageRequest struct {
 	Incarnation string `json:"incarnation"`
 	Shard       uint32 `json:"shard"`
-	Epoch       uint64 `json:"epoch"`
+	OwnerEpoch  uint64 `json:"epoch"`
 	From        uint64 `json:"from"`
 	// State is set if the destination's release can store a shard's key-value state. If it is not set, the owner
 	// rejects requests for a shard that has such state.

@@ -49,7 +49,7 @@ func (s *Service) handle(method string, serve func(context.Context, *call) (any,
 		}
 		ready := func() bool {
 			c.shard = s.Local.Shard(c.key())
-			return c.shard != nil && c.shard.Segments != nil && c.shard.Epoch() == c.Epoch &&
+			return c.shard != nil && c.shard.Segments != nil && c.shard.OwnerEpoch() == c.OwnerEpoch &&
 				(method == methodPage || method == methodVerify || s.Local.Destination(c.key()) == from)
 		}
 		if !ready() { // the caller may have a newer catalog

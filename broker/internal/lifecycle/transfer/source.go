@@ -26,7 +26,7 @@ func (s *source) key() replica.ShardKey {
 }
 
 func (s *source) request(from uint64) pageRequest {
-	return pageRequest{Incarnation: s.move.Entry.Incarnation, Shard: s.move.Shard, Epoch: s.move.Epoch, From: from, State: true}
+	return pageRequest{Incarnation: s.move.Entry.Incarnation, Shard: s.move.Shard, OwnerEpoch: s.move.Epoch, From: from, State: true}
 }
 
 // read returns a page of records. It fails if the owner has restarted since the connection was opened.

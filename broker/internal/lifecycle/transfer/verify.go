@@ -31,7 +31,7 @@ func (s *Service) onVerify(_ context.Context, c *call) (any, error) {
 // verify returns nil if the owner serves an intact shard that contains the extent. The owner reads those records, at
 // most at the configured rate of moves. Meanwhile verify calls keepAlive, unless it is nil, at least every statusInterval.
 func (s *Service) verify(ctx context.Context, key route.Key, owner string, epoch uint64, extent datadir.Extent, keepAlive func(context.Context) error) error {
-	req := pageRequest{Incarnation: key.Incarnation, Shard: key.Shard, Epoch: epoch, State: true, Extent: extent}
+	req := pageRequest{Incarnation: key.Incarnation, Shard: key.Shard, OwnerEpoch: epoch, State: true, Extent: extent}
 	pace := throttle{bytesPerSecond: s.throttle.bytesPerSecond}
 	for {
 		var response verifyResponse

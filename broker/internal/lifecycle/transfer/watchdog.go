@@ -28,7 +28,7 @@ func (s *Service) watchHandover(ctx context.Context, key route.Key) (done bool) 
 	}
 	p := e.Places[key.Shard]
 	stalled, fenced := k.FencedFor()
-	if !fenced || p.Moving == "" || p.Epoch != k.Epoch() {
+	if !fenced || p.Moving == "" || p.Epoch != k.OwnerEpoch() {
 		return true
 	}
 	if stalled < handoverTimeout+time.Duration(k.Tables().Size()/minStateBytesPerSecond)*time.Second {

@@ -171,7 +171,7 @@ func (a Backups) newLogRequest(ctx context.Context, shard admin.ShardRef, op log
 	if spec := &s.Entry.Spec; shard.Shard >= spec.Shards || !spec.HasLog() {
 		return logRequest{}, fatalError(admin.CodeInvalidRequest, "%s stream %s has no log for shard %d", spec.Durability, shard.Name, shard.Shard)
 	}
-	return logRequest{Op: op, Name: shard.Name, Incarnation: shard.Incarnation, Shard: shard.Shard, Epoch: shard.Epoch}, nil
+	return logRequest{Op: op, Name: shard.Name, Incarnation: shard.Incarnation, Shard: shard.Shard, RoleEpoch: shard.Epoch}, nil
 }
 
 // lookupIncarnation returns one incarnation of a stream. It syncs the catalog before reporting that the stream was

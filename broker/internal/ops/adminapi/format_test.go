@@ -19,7 +19,7 @@ func TestGoldenCompactionCalls(t *testing.T) {
 			Oldest: 1, Next: 9, Compaction: logCompaction{Point: 8, Cleaned: 7, Purged: 6, LogBytes: 5},
 		},
 		`{"op":"follow",` + shard + `,"max_bytes":1,"wait_ms":2,"wait_for":3,"mirror_epoch":4,"source":{"point":5,"cleaned":0,"purged":0,"bytes":0},"bounds":{"oldest":6}}`: logRequest{
-			Op: opFollow, Name: name, Incarnation: "i", Shard: 1, MaxBytes: 1, WaitMS: 2, WaitFor: 3, Epoch: 4, Source: logCompaction{Point: 5}, Bounds: admin.LogBounds{Oldest: 6},
+			Op: opFollow, Name: name, Incarnation: "i", Shard: 1, MaxBytes: 1, WaitMS: 2, WaitFor: 3, RoleEpoch: 4, Source: logCompaction{Point: 5}, Bounds: admin.LogBounds{Oldest: 6},
 		},
 		`{"oldest":0,"next":0,"shards":1,"sealed_epoch":2,"bounds":{"oldest":3}}`: logResponse{
 			Shards: 1, SealedEpoch: 2, Bounds: admin.LogBounds{Oldest: 3},
@@ -40,7 +40,7 @@ func TestGoldenCompactionCalls(t *testing.T) {
 		},
 		`"shard.role.v1"`: methodRole,
 		`{"op":"",` + shard + `,"offset":2,"mirror_epoch":3,"step":"open"}`: roleRequest{
-			logRequest{Name: name, Incarnation: "i", Shard: 1, Offset: 2, Epoch: 3}, roleOpen,
+			logRequest{Name: name, Incarnation: "i", Shard: 1, Offset: 2, RoleEpoch: 3}, roleOpen,
 		},
 		`"shard.livekey.v1"`:                      methodLiveKey,
 		`{"op":"",` + shard + `,"keys":["aw=="]}`: liveKeyRequest{logRequest{Name: name, Incarnation: "i", Shard: 1}, [][]byte{[]byte("k")}},

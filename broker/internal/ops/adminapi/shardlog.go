@@ -57,12 +57,12 @@ type logRequest struct {
 	Attached bool `json:"attached,omitempty"`
 
 	// See admin.ShardRef for these fields.
-	MaxBytes int             `json:"max_bytes,omitempty"`
-	WaitMS   int64           `json:"wait_ms,omitempty"`
-	WaitFor  uint64          `json:"wait_for,omitempty"`
-	Epoch    uint64          `json:"mirror_epoch,omitempty"`
-	Source   logCompaction   `json:"source,omitzero"`
-	Bounds   admin.LogBounds `json:"bounds,omitzero"`
+	MaxBytes  int             `json:"max_bytes,omitempty"`
+	WaitMS    int64           `json:"wait_ms,omitempty"`
+	WaitFor   uint64          `json:"wait_for,omitempty"`
+	RoleEpoch uint64          `json:"mirror_epoch,omitempty"`
+	Source    logCompaction   `json:"source,omitzero"`
+	Bounds    admin.LogBounds `json:"bounds,omitzero"`
 }
 
 type logResponse struct {
@@ -191,7 +191,7 @@ func (req *logRequest) runOperation(ctx context.Context, streams *registry.Regis
 	case opBounds:
 		return readBounds(ctx, s)
 	case opImport:
-		if req.Epoch != 0 {
+		if req.RoleEpoch != 0 {
 			return req.runOnStandby(ctx, e, s, req.importPage)
 		}
 		return req.restorePage(ctx, e, s)

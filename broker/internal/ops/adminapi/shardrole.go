@@ -45,7 +45,7 @@ func (a Streams) stepShards(ctx context.Context, e *catalog.Entry, step roleStep
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(fenceConcurrency)
 	for i := range e.Spec.Shards {
-		req := roleRequest{logRequest{Name: admin.Name(e.Spec.Name), Incarnation: e.Incarnation, Shard: i, Epoch: e.Mirror.Epoch, Offset: offset}, step}
+		req := roleRequest{logRequest{Name: admin.Name(e.Spec.Name), Incarnation: e.Incarnation, Shard: i, RoleEpoch: e.Mirror.Epoch, Offset: offset}, step}
 		g.Go(func() error {
 			for a.Peers == nil || !a.Peers.Cluster.State().ShardLost(e, i) {
 				resp := a.runOnShard(ctx, methodRole, &req)
@@ -83,7 +83,7 @@ func (req *roleRequest) run(ctx context.Context, streams *registry.Registry) (re
 		err = unavailableError("%s", st.Problem)
 	case st.Route.Local == nil || st.Shard.Archive == nil:
 		err = errShardNotServed
-	case e.Mirror.Epoch < req.Epoch:
+	case e.Mirror.Epoch < req.RoleEpoch:
 		err = errors.New("the shard's broker has not learned of the stream's role yet")
 	default:
 		resp.Next, err = req.apply(ctx, e, st.Shard)
@@ -109,15 +109,15 @@ func (req *roleRequest) apply(ctx context.Context, e *catalog.Entry, s *backend.
 	case roleCheckCopied:
 		err = req.checkState(ctx, s)
 	case roleFence: // only the command's result includes every earlier write
-		if next, err = s.SetRole(ctx, stream.Role{Standby: true, Epoch: req.Epoch}); err != nil {
+		if next, err = s.SetRole(ctx, stream.Role{Standby: true, Epoch: req.RoleEpoch}); err != nil {
 			return 0, err
 		}
-		return next, s.Role().CheckStandby(req.Epoch)
+		return next, s.Role().CheckStandby(req.RoleEpoch)
 	case roleOpen:
-		if err := req.prepareOpening(ctx, s); err != nil && s.Role().Epoch <= req.Epoch { // otherwise another request has opened it
+		if err := req.prepareOpening(ctx, s); err != nil && s.Role().Epoch <= req.RoleEpoch { // otherwise another request has opened it
 			return 0, err
 		}
-		return s.SetRole(ctx, stream.Role{Epoch: req.Epoch + 1})
+		return s.SetRole(ctx, stream.Role{Epoch: req.RoleEpoch + 1})
 	default:
 		err = fatalError(admin.CodeInvalidRequest, "unknown step %.40q", req.Step)
 	}
@@ -134,17 +134,17 @@ func (req *roleRequest) checkState(ctx context.Context, s *backend.Shard) error 
 
 // prepareOpening makes a fenced standby's state match its log, and appends the gap of a forced promotion.
 func (req *roleRequest) prepareOpening(ctx context.Context, s *backend.Shard) error {
-	if err := s.Role().CheckStandby(req.Epoch); err != nil {
+	if err := s.Role().CheckStandby(req.RoleEpoch); err != nil {
 		return err
 	}
-	ctx = stream.OnStandby(ctx, req.Epoch)
+	ctx = stream.OnStandby(ctx, req.RoleEpoch)
 	if err := statecopy.Settle(ctx, s.Shard); err != nil {
 		return err
 	}
 	if err := describeFinalControlRun(ctx, s); err != nil || req.Offset == 0 {
 		return err
 	}
-	_, err := s.Archive.Import(ctx, stream.Import{Epoch: req.Epoch, SkipTo: req.Offset, TimeMicros: s.Now().UnixMicro()})
+	_, err := s.Archive.Import(ctx, stream.Import{Epoch: req.RoleEpoch, SkipTo: req.Offset, TimeMicros: s.Now().UnixMicro()})
 	return err
 }
 

@@ -20,7 +20,7 @@ var _ admin.StandbyLogs = Backups{}
 
 // enterStandby checks that a shard accepts copies in the request's epoch, and returns the context for its commands.
 func (req *logRequest) enterStandby(ctx context.Context, e *catalog.Entry, s *backend.Shard) (context.Context, error) {
-	epoch := req.Epoch
+	epoch := req.RoleEpoch
 	switch m := e.Mirror; {
 	case m.Epoch < epoch:
 		return ctx, unavailableError("stream %s has not reached mirror epoch %d on this broker", e.Spec.Name, epoch)
@@ -98,7 +98,7 @@ func (req *logRequest) importNext(ctx context.Context, s *backend.Shard, page []
 	if err := storeFollowed(ctx, s, update, nil); err != nil {
 		return 0, err
 	}
-	return s.Archive.Import(ctx, stream.Import{Records: records[:logpage.Fit(records)], Epoch: req.Epoch})
+	return s.Archive.Import(ctx, stream.Import{Records: records[:logpage.Fit(records)], Epoch: req.RoleEpoch})
 }
 
 // applyCopyRule returns the offsets to store before a page is appended at end. It returns false if the standby may have a
@@ -178,6 +178,6 @@ func (req *logRequest) followBounds(ctx context.Context, e *catalog.Entry, s *ba
 	if err := storeFollowed(ctx, s, update, b.TrimHeaders); err != nil {
 		return err
 	}
-	_, err := s.Archive.Import(ctx, stream.Import{Records: []seglog.Record{seglog.CompactedRecord(end, uint32(b.Oldest-end), 0)}, Epoch: req.Epoch})
+	_, err := s.Archive.Import(ctx, stream.Import{Records: []seglog.Record{seglog.CompactedRecord(end, uint32(b.Oldest-end), 0)}, Epoch: req.RoleEpoch})
 	return err
 }

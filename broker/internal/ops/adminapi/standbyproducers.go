@@ -54,7 +54,7 @@ func (req *logRequest) importProducers(ctx context.Context, e *catalog.Entry, s 
 	if !ok {
 		return nil, fatalError(admin.CodeConflict, "the producers are not those of the demoted source of shard %d at offset %d", req.Shard, end)
 	}
-	in := stream.Import{Epoch: req.Epoch, Producers: table, ProducersAt: end}
+	in := stream.Import{Epoch: req.RoleEpoch, Producers: table, ProducersAt: end}
 	if err := in.CheckProducers(); err != nil {
 		return nil, fatalError(admin.CodeInvalidRequest, "%v", err)
 	}

@@ -67,7 +67,7 @@ func (req *logRequest) copyState(ctx context.Context, e *catalog.Entry, s *backe
 			return resp, err
 		}
 		source.Incarnation = m.Peer
-		in := statecopy.Import{Source: source, Epoch: req.Epoch, All: req.Op == opImportAllState, Privileged: req.Privileged, Page: req.Records}
+		in := statecopy.Import{Source: source, RoleEpoch: req.RoleEpoch, All: req.Op == opImportAllState, Privileged: req.Privileged, Page: req.Records}
 		resp.Records, err = in.Run(ctx, s.Shard)
 	}
 	switch {

@@ -145,7 +145,7 @@ func (b *producedBatch) publish(data []byte, expanded *int) {
 	}
 	batch, err := parseBatch(data)
 	b.shard = uint32(b.partition)
-	b.id = service.SequencedBatch{Stream: name, Shard: b.shard, Producer: batch.ProducerID, Epoch: batch.ProducerEpoch, First: batch.FirstSequence}
+	b.id = service.SequencedBatch{Stream: name, Shard: b.shard, Producer: batch.ProducerID, ProducerEpoch: batch.ProducerEpoch, First: batch.FirstSequence}
 	b.sequenced = batch.ProducerID >= 0
 	if err == nil {
 		err = b.convert(name, &batch, expanded)

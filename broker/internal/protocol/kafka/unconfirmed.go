@@ -40,7 +40,9 @@ func (u *unconfirmedBatches) report(id service.SequencedBatch, code int16) int16
 	case timedOut:
 		*u = append((*u)[max(len(*u)+1-maxUnconfirmed, 0):], unconfirmedBatch{id, time.Now()})
 	case code == 0 || code == kerr.DuplicateSequenceNumber.Code:
-	case slices.ContainsFunc(*u, func(b unconfirmedBatch) bool { return b.id.Producer == id.Producer && b.id.Epoch == id.Epoch }):
+	case slices.ContainsFunc(*u, func(b unconfirmedBatch) bool {
+		return b.id.Producer == id.Producer && b.id.ProducerEpoch == id.ProducerEpoch
+	}):
 		return kerr.NotEnoughReplicas.Code
 	}
 	return code

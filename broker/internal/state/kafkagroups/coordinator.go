@@ -47,12 +47,12 @@ type groupKey struct {
 type entry struct {
 	*group
 
-	key     groupKey
-	epoch   uint64 // see wire.KafkaFence
-	charged int64
-	changed notify.Signal
-	timer   *time.Timer
-	timerAt time.Time
+	key              groupKey
+	coordinatorEpoch uint64 // see wire.KafkaFence
+	charged          int64
+	changed          notify.Signal
+	timer            *time.Timer
+	timerAt          time.Time
 }
 
 // Coordinator serves the membership of Kafka groups. It is safe for concurrent use.
@@ -65,17 +65,17 @@ type Coordinator struct {
 	work       chan struct{} // wakes Run
 	progress   notify.Signal // groups were loaded, stored or forgotten
 
-	mu        sync.Mutex
-	backlog   *backlog // nil until the term's groups are loaded
-	wanted    bool     // whether a request has waited for the load
-	groups    map[groupKey]*entry
-	emptied   emptiedGroups
-	term      uint64
-	notBefore time.Time // end of the term's rejoinWindow
-	epoch     uint64    // the highest epoch so far
-	bytes     int64
-	tenants   map[string]int64 // bytes by tenant
-	shared    int64            // sum of the tenants' bytes beyond their reserves
+	mu               sync.Mutex
+	backlog          *backlog // nil until the term's groups are loaded
+	wanted           bool     // whether a request has waited for the load
+	groups           map[groupKey]*entry
+	emptied          emptiedGroups
+	term             uint64
+	notBefore        time.Time // end of the term's rejoinWindow
+	coordinatorEpoch uint64    // the highest epoch so far
+	bytes            int64
+	tenants          map[string]int64 // bytes by tenant
+	shared           int64            // sum of the tenants' bytes beyond their reserves
 }
 
 // NewCoordinator returns a coordinator that serves groups while leads reports true and Run is running. The term of a
@@ -159,7 +159,7 @@ func (c *Coordinator) execute(key groupKey, m *wire.KafkaGroup) (r result, chang
 		return result{Code: codeCoordinatorNotAvailable}, nil
 	}
 	if e == nil {
-		e = &entry{group: newGroup(c.notBefore), key: key, epoch: c.epoch}
+		e = &entry{group: newGroup(c.notBefore), key: key, coordinatorEpoch: c.coordinatorEpoch}
 		c.groups[key] = e
 	}
 	c.update(e, now, func() {
@@ -168,7 +168,7 @@ func (c *Coordinator) execute(key groupKey, m *wire.KafkaGroup) (r result, chang
 		}
 	})
 	if m.Op == wire.KafkaCommit && r.Code == 0 && r.Need == nil {
-		r.Fence = wire.KafkaFence{Term: c.term, Epoch: e.epoch}
+		r.Fence = wire.KafkaFence{Term: c.term, Epoch: e.coordinatorEpoch}
 	}
 	if r.Pending {
 		changed = e.changed.Next()
@@ -249,8 +249,8 @@ func (c *Coordinator) lock() bool {
 
 // nextEpoch follows the clock, so that epochs also increase when a standalone broker restarts.
 func (c *Coordinator) nextEpoch(now time.Time) uint64 {
-	c.epoch = max(c.epoch+1, uint64(max(now.UnixMicro(), 0)))
-	return c.epoch
+	c.coordinatorEpoch = max(c.coordinatorEpoch+1, uint64(max(now.UnixMicro(), 0)))
+	return c.coordinatorEpoch
 }
 
 func (c *Coordinator) limit() int64 { return min(maxBytes, c.memory.Limit()/16) }
@@ -286,7 +286,7 @@ func (c *Coordinator) update(e *entry, now time.Time, change func()) {
 		return
 	}
 	if e.generation != generation {
-		e.epoch = c.nextEpoch(now)
+		e.coordinatorEpoch = c.nextEpoch(now)
 	}
 	c.charge(e, groupOverhead+e.bytes)
 	switch {

@@ -130,7 +130,7 @@ func (c *Coordinator) load(term uint64) {
 	for record := range c.store.State().KafkaGroups() {
 		now := time.Now()
 		g, err := restoreGroup(record.Data, now)
-		e := &entry{group: g, key: keyOf(record), epoch: c.epoch}
+		e := &entry{group: g, key: keyOf(record), coordinatorEpoch: c.coordinatorEpoch}
 		if err == nil && g.bytes > c.free(e) {
 			err = errors.New("the memory limit of Kafka groups is reached")
 		}

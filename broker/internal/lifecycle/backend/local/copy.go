@@ -39,8 +39,8 @@ type Copy struct {
 
 // copiedState is the state of a complete Copy, which the shard uses in the next epoch instead of loading it from disk.
 type copiedState struct {
-	epoch uint64
-	state *shardstate.State
+	ownerEpoch uint64
+	state      *shardstate.State
 }
 
 // BeginCopy takes exclusive use of a shard's directory. It fails unless the shard is moving to this broker in the given
@@ -62,17 +62,17 @@ func (b *Backend) BeginCopy(key route.Key, epoch uint64) (*Copy, error) {
 func (c *Copy) dir() string { return datadir.ShardDir(c.b.cfg.DataDir, c.entry, c.shard) }
 
 func (c *Copy) marker() datadir.Transfer {
-	return datadir.Transfer{Epoch: c.entry.Places[c.shard].Epoch, To: c.b.cfg.Node}
+	return datadir.Transfer{OwnerEpoch: c.entry.Places[c.shard].Epoch, To: c.b.cfg.Node}
 }
 
 // Complete reports whether an earlier attempt has finished this copy. Such a copy must not be modified, because the
 // catalog can make this broker the owner at any moment.
 func (c *Copy) Complete() (bool, error) {
 	found, err := datadir.ReadTransfer(c.b.cfg.Volume, c.dir())
-	if want := c.marker(); err != nil || found.Epoch != want.Epoch || found.To != want.To {
+	if want := c.marker(); err != nil || found.OwnerEpoch != want.OwnerEpoch || found.To != want.To {
 		return false, err
 	}
-	if c.slot.copied == nil || c.slot.copied.epoch != found.Epoch+1 { // another process finished the copy
+	if c.slot.copied == nil || c.slot.copied.ownerEpoch != found.OwnerEpoch+1 { // another process finished the copy
 		if intact, err := c.matches(found.Extent); !intact {
 			return false, err
 		}
@@ -265,7 +265,7 @@ func (c *Copy) Finish(handovers map[string]datadir.Extent) error {
 	marker.Extent, marker.Handovers = &extent, make(map[string]datadir.Extent)
 	maps.Copy(marker.Handovers, handovers)
 	marker.Handovers[c.entry.Places[c.shard].Owner] = extent
-	c.slot.copied = &copiedState{epoch: marker.Epoch + 1, state: c.state}
+	c.slot.copied = &copiedState{ownerEpoch: marker.OwnerEpoch + 1, state: c.state}
 	return datadir.MarkTransferred(c.b.cfg.Volume, c.dir(), marker)
 }
 

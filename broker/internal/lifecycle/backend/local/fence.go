@@ -69,6 +69,6 @@ func (b *Backend) Fence(ctx context.Context, key route.Key, to string) error {
 	}
 	extent := extentOf(k.Segments, k.Mark(), k.Tables())
 	return b.cfg.Reserve.Do(func() error { // a move is one way to relieve a full disk
-		return datadir.MarkTransferred(b.cfg.Volume, datadir.ShardDir(b.cfg.DataDir, e, int(key.Shard)), datadir.Transfer{Epoch: k.Epoch(), To: to, Extent: &extent})
+		return datadir.MarkTransferred(b.cfg.Volume, datadir.ShardDir(b.cfg.DataDir, e, int(key.Shard)), datadir.Transfer{OwnerEpoch: k.OwnerEpoch(), To: to, Extent: &extent})
 	})
 }

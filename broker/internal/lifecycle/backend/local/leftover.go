@@ -62,7 +62,7 @@ func (b *Backend) FindLeftover(key route.Key) (_ Leftover, found bool, _ error) 
 		return Leftover{}, false, err
 	}
 	p := e.Places[shard]
-	return Leftover{Entry: e, Place: p, Served: marker.To != "" && marker.To != b.cfg.Node}, p.Epoch > marker.Epoch, nil
+	return Leftover{Entry: e, Place: p, Served: marker.To != "" && marker.To != b.cfg.Node}, p.Epoch > marker.OwnerEpoch, nil
 }
 
 // MeasureLeftover returns the extent of a directory that FindLeftover returned. It may read the whole log, so it takes no

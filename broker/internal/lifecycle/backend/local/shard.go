@@ -22,26 +22,26 @@ import (
 type Shard struct {
 	backend.Shard
 
-	dir     string             // the directory of Segments
-	spec    catalog.StreamSpec // the settings in effect
-	standby bool               // whether retention is suspended
-	fenced  atomic.Bool        // set when the shard stops accepting writes because of a move, deletion or close
-	epoch   atomic.Uint64
+	dir        string             // the directory of Segments
+	spec       catalog.StreamSpec // the settings in effect
+	standby    bool               // whether retention is suspended
+	fenced     atomic.Bool        // set when the shard stops accepting writes because of a move, deletion or close
+	ownerEpoch atomic.Uint64
 
 	changes  changeTracker
 	fencedAt atomic.Pointer[time.Time] // nil unless the shard is fenced for a move
 }
 
-// Epoch returns the owner epoch in which the shard is served.
-func (k *Shard) Epoch() uint64 { return k.epoch.Load() }
+// OwnerEpoch returns the owner epoch in which the shard is served.
+func (k *Shard) OwnerEpoch() uint64 { return k.ownerEpoch.Load() }
 
 // openShard opens shard i of e. The caller holds sl.dirMu.
 func (b *Backend) openShard(e *catalog.Entry, i int, sl *slot) (*Shard, error) {
 	p, _ := b.assignment(e, i)
 	k := &Shard{spec: e.Spec, standby: e.Mirror.Standby}
-	k.epoch.Store(p.Epoch)
+	k.ownerEpoch.Store(p.Epoch)
 	copied := sl.copied
-	if sl.copied = nil; copied != nil && copied.epoch != p.Epoch {
+	if sl.copied = nil; copied != nil && copied.ownerEpoch != p.Epoch {
 		copied = nil
 	}
 	k.Health = b.cfg.NewHealth(e, i)

@@ -79,19 +79,19 @@ func (s *localStream) Configure(ctx context.Context, e *catalog.Entry) error {
 func (s *localStream) configureShard(ctx context.Context, e *catalog.Entry, i int, sl *slot) error {
 	p, owned := s.assignment(e, i)
 	if k := sl.shard.Load(); k != nil {
-		if p.Moving == "" || p.Epoch != k.Epoch() {
+		if p.Moving == "" || p.Epoch != k.OwnerEpoch() {
 			k.changes.stop()
 		}
 		// A Durable shard that was never fenced cannot have had another owner, so a cancelled move raised the epoch.
 		if owned && k.Segments != nil && !k.fenced.Load() {
-			k.epoch.Store(p.Epoch)
+			k.ownerEpoch.Store(p.Epoch)
 		}
 		// The move or deletion that fenced the shard was cancelled.
 		cancelled := k.fenced.Load() && p.Moving == ""
 		switch {
-		case owned && k.Epoch() == p.Epoch && e.Deleting:
+		case owned && k.OwnerEpoch() == p.Epoch && e.Deleting:
 			return nil
-		case owned && k.Epoch() == p.Epoch && !cancelled:
+		case owned && k.OwnerEpoch() == p.Epoch && !cancelled:
 			return s.applySettings(k, e, i)
 		}
 		s.closeShard(ctx, sl, k)
