@@ -102,7 +102,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 		err = use(wire.AppendMessage(nil, &wire.Auth{
 			TenantID: c.cfg.Tenant, Token: token, ClientFlags: &flags, ClientFeatures: offeredFeatures, ClientFeaturesHi: offeredFeaturesHi,
 			ProbeIntervalMS: uint32(wanted.Milliseconds()),
-			Extensions:      offeredExtensions, // releases up to 6f55db56 read only the bits
+			Extensions:      offeredExtensions, // releases up to 0.3.0 read only the bits
 		}))
 		if err == nil {
 			if last := cn.acceptedToken.Swap(&token); last == nil || *last != token {

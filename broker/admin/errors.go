@@ -97,7 +97,7 @@ const (
 )
 
 // markUnknownField adds the reason to an error about a request's unknown field, for which encoding/json has no error
-// type. The client calls it too, because releases up to 02bde361 send no reason.
+// type. The client calls it too, because releases up to 0.4.0 send no reason.
 func markUnknownField(e *Error) *Error {
 	if e.Detail == nil && strings.HasPrefix(e.Message, "body: json: unknown field") {
 		e.Detail = &Detail{Reason: reasonUnknownField}

@@ -11,7 +11,7 @@ import (
 )
 
 // The finalized format version is replicated in two ways. Versions up to capability.Implicit are sent in status
-// reports, because release eedd0898 stops when it meets an unknown catalog command. Later versions are committed to the
+// reports, because release 0.2.0 stops when it meets an unknown catalog command. Later versions are committed to the
 // catalog. Each broker also stores the version in its Book.
 
 // Enabled reports whether the cluster's finalized format version is at least version.
@@ -171,7 +171,7 @@ func (c *Cluster) learnFinalized() {
 	}
 }
 
-// discoverFinalized learns the finalized version before this broker serves clients. A leader of release eedd0898 omits
+// discoverFinalized learns the finalized version before this broker serves clients. A leader of release 0.2.0 omits
 // the version from its join response. Without the version, this broker could drop record keys from its first publishes.
 func (c *Cluster) discoverFinalized(ctx context.Context) error {
 	if !c.Enabled(int(capability.Implicit)) {
@@ -215,7 +215,7 @@ func (c *Cluster) finalizeBootstrap() error {
 	return c.storeFinalized(c.cfg.Capabilities.Supported())
 }
 
-// admitVersion refuses a joining broker that is too old for the cluster. Releases up to eedd0898 omit their version
+// admitVersion refuses a joining broker that is too old for the cluster. Releases up to 0.2.0 omit their version
 // from the join request, so admitVersion requests a status report from such a broker.
 func (c *Cluster) admitVersion(ctx context.Context, req joinRequest) error {
 	c.learnFinalized()

@@ -47,7 +47,7 @@ type joinRequest struct {
 	Cluster string `json:"cluster,omitempty"`
 	// Forwarded is set on a forwarded request, which is not forwarded again.
 	Forwarded bool `json:"passed,omitempty"`
-	// Supported is the broker's highest format version. Releases up to eedd0898 omit it.
+	// Supported is the broker's highest format version. Releases up to 0.2.0 omit it.
 	Supported capability.Version `json:"supported,omitempty"`
 }
 
@@ -56,7 +56,7 @@ type joinResponse struct {
 	Cluster string                 `json:"cluster"`
 	Index   uint64                 `json:"index"` // a catalog index that includes the registration
 	Brokers map[string]peerAddress `json:"brokers"`
-	// Finalized is the cluster's format version. Releases up to eedd0898 omit it.
+	// Finalized is the cluster's format version. Releases up to 0.2.0 omit it.
 	Finalized capability.Version `json:"finalized,omitempty"`
 }
 

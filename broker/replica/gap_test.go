@@ -33,7 +33,7 @@ func TestCatchingUpAfterTrimIntoGap(t *testing.T) {
 	})
 }
 
-// Release eedd0898 reports an oldest offset inside a gap, and sends the whole gap record.
+// Release 0.2.0 reports an oldest offset inside a gap, and sends the whole gap record.
 func TestFetchStartsAfterTrimmedGap(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -13,8 +13,8 @@ func TestBrokerNegotiatesExtensions(t *testing.T) {
 		bits, wantBits   wire.FeaturesHi
 		names, wantNames string
 	}{
-		"Go client eedd0898":    {bits: 0x5F10_0018, wantBits: 0x4F00_0018},
-		"Go client 6f55db56":    {bits: 0x5F31_9C18, wantBits: 0x4F21_9C18},
+		"Go client 0.2.0":       {bits: 0x5F10_0018, wantBits: 0x4F00_0018},
+		"Go client 0.3.0":       {bits: 0x5F31_9C18, wantBits: 0x4F21_9C18},
 		"Rust client 0.7":       {bits: 0x1F, wantBits: 0x1E},
 		"later base protocol":   {bits: 0xFFFF_FFFF, wantBits: 0x1E},
 		"only bit 8":            {bits: 0x100 | wire.FeatureHiKeyFilter},

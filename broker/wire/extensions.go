@@ -10,7 +10,7 @@ const (
 	laterBaseFeaturesHi FeaturesHi = 0x1E0
 )
 
-// extensions lists the extensions to the base protocol. Releases up to 6f55db56 negotiate them by bit.
+// extensions lists the extensions to the base protocol. Releases up to 0.3.0 negotiate them by bit.
 var extensions = [...]struct {
 	bit  FeaturesHi
 	name string

@@ -35,7 +35,7 @@ func WantNotFinalized(t *testing.T, err error) {
 	}
 }
 
-// MarkBaseline gives a stopped standalone broker the marker that an upgrade from bd82a1b leaves.
+// MarkBaseline gives a stopped standalone broker the marker that an upgrade from 0.1.0 leaves.
 func MarkBaseline(t *testing.T, n *simcluster.Node) {
 	t.Helper()
 	testkit.Must(t, vfs.MkdirAllSync(n.Disk(), simcluster.DataDir, 0o750))

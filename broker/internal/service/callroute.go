@@ -16,7 +16,7 @@ var ErrRedirect = errors.New("service: another broker leads the shard")
 
 // SetOrigin attributes the call to the client of the broker or relay that forwarded it.
 func (c *Call) SetOrigin(o *wire.Origin) {
-	// Releases up to 6f55db56 forward the second word as the client sent it.
+	// Releases up to 0.3.0 forward the second word as the client sent it.
 	c.Offer = wire.Offer{Negotiated: true, Flags: o.Flags, Features: o.Features, FeaturesHi: o.FeaturesHi.Resolve("")}
 	c.connOrder, c.hops = o.Connection, o.Hops
 	if c.session.conn.IsPeer() {

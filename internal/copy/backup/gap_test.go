@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// trimmedInGap reports a trim into an offset gap as release eedd0898 does.
+// trimmedInGap reports a trim into an offset gap as release 0.2.0 does.
 type trimmedInGap struct {
 	*deployment
 

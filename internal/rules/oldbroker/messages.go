@@ -2,15 +2,15 @@ package oldbroker
 
 import "strings"
 
-// LacksPath reports whether a release up to 6f55db56 lacks the requested route.
+// LacksPath reports whether a release up to 0.3.0 lacks the requested route.
 func LacksPath(message string) bool { return strings.HasPrefix(message, "no such path") }
 
-// LostShard reports whether a release up to 6f55db56 describes a shard whose only copy is gone.
+// LostShard reports whether a release up to 0.3.0 describes a shard whose only copy is gone.
 func LostShard(message string) bool {
 	return strings.Contains(message, "were lost with its broker's volume")
 }
 
-// RejectsField reports whether a release up to 02bde361 rejects a request's JSON field as unknown or not finalized.
+// RejectsField reports whether a release up to 0.4.0 rejects a request's JSON field as unknown or not finalized.
 func RejectsField(message, field string) bool { return strings.Contains(message, `"`+field+`"`) }
 
 // RejectsPostgresOffset reports whether a release accepts no first offset for the restore of a Postgres stream.

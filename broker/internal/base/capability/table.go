@@ -6,9 +6,9 @@ import "strings"
 type Version int
 
 const (
-	// Baseline is the version of release bd82a1b, the oldest that can be upgraded.
+	// Baseline is the version of release 0.1.0, the oldest that can be upgraded.
 	Baseline Version = 4
-	// Implicit is the version of release eedd0898, which enabled its features as soon as every broker was upgraded. For
+	// Implicit is the version of release 0.2.0, which enabled its features as soon as every broker was upgraded. For
 	// compatibility, the first request for one of those features finalizes this version automatically.
 	Implicit Version = 6
 	// Latest is the highest version that this release supports.

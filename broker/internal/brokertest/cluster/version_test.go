@@ -167,7 +167,7 @@ func TestClusterInheritsTheVersionOfItsStandaloneBroker(t *testing.T) {
 	})
 }
 
-// Release eedd0898 ignores the marker and writes the formats of version 6.
+// Release 0.2.0 ignores the marker and writes the formats of version 6.
 func TestLogWithLaterFormatFinalizesItsVersion(t *testing.T) {
 	for name, use := range map[string]func(*testing.T, *client.Client) error{
 		"metadata": func(t *testing.T, c *client.Client) error {
@@ -202,7 +202,7 @@ func TestLogWithLaterFormatFinalizesItsVersion(t *testing.T) {
 	}
 }
 
-// Release bd82a1b removes segments without updating the inventory.
+// Release 0.1.0 removes segments without updating the inventory.
 func TestRetentionDuringARollbackIsNotReportedAsLoss(t *testing.T) {
 	t.Parallel()
 	for _, baseline := range []bool{true, false} {

@@ -20,7 +20,7 @@ func (h *Health) CheckInventory(l inventory.Log) error {
 }
 
 // RecordClosed updates the inventory for a log that was closed. At the baseline version it does not record the oldest
-// segment, because a downgrade to release bd82a1b could delete that segment without updating the inventory.
+// segment, because a downgrade to release 0.1.0 could delete that segment without updating the inventory.
 func (env *Env) RecordClosed(l inventory.Log) error {
 	if env.Capabilities != nil && env.Capabilities.Finalized() == capability.Baseline {
 		return l.Opened()

@@ -114,7 +114,7 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	}
 	if cfg.First != e.FirstOffsets[i] {
 		// An existing log may have been created at a different first offset, so accept two more values. Release
-		// eedd0898 started a cache shard at its own entry of FirstOffsets. Until a forced recovery raises it,
+		// 0.2.0 started a cache shard at its own entry of FirstOffsets. Until a forced recovery raises it,
 		// NewLogOffset usually equals the highest entry of FirstOffsets.
 		cfg.FormerFirsts = []uint64{e.FirstOffsets[i], slices.Max(e.FirstOffsets)}
 	}

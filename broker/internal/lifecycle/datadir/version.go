@@ -11,13 +11,13 @@ import (
 )
 
 // baselineMarker is a file whose presence means that a standalone broker is still finalized at capability.Baseline. The
-// catalog cannot store this, because release bd82a1b drops unknown fields when it rewrites the catalog.
+// catalog cannot store this, because release 0.1.0 drops unknown fields when it rewrites the catalog.
 const baselineMarker = "unfinalized"
 
 // StandaloneVersion returns the finalized version of a standalone broker's data, or 0 if the directory is new. Call it
 // before start-up creates any file. It writes nothing.
 //
-// Releases up to eedd0898 stored no version, so it is inferred from the files. Only eedd0898 created the inventory.
+// Releases up to 0.2.0 stored no version, so it is inferred from the files. Only 0.2.0 created the inventory.
 func StandaloneVersion(volume, logs vfs.FS, dir string) (capability.Version, error) {
 	exists := func(fsys vfs.FS, name string) bool {
 		_, err := fsys.Stat(filepath.Join(dir, name))

@@ -103,7 +103,7 @@ func (c *conn) searchOneTurn(s timeSearch) error {
 	view, err := callLeader[*wire.ShardBoundsView](ctx, c, &wire.ShardBounds{StreamRef: s.name.Ref(), Shard: uint32(s.result.Partition), Offset: s.mark, SearchMillis: &s.millis})
 	switch {
 	case err != nil:
-	case view.Match == nil: // the leader or a relay on the way runs release 6f55db56
+	case view.Match == nil: // the leader or a relay on the way runs release 0.3.0
 		err = c.searchAppendTime(ctx, s.name, s.millis, s.result)
 	case view.Match.Found:
 		s.result.Offset, s.result.Timestamp = int64(view.Match.Offset), view.Match.Millis

@@ -159,7 +159,7 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int, copied *copiedS
 }
 
 // finalizeFormatsOf finalizes capability.Implicit on a standalone broker if the shard's log already uses that version's
-// formats. Release eedd0898 writes those formats without changing the stored version.
+// formats. Release 0.2.0 writes those formats without changing the stored version.
 func (b *Backend) finalizeFormatsOf(k *Shard) {
 	l := k.Segments
 	if b.cfg.Node != "" || !l.Requires(seglog.FeatureMetadata) && !l.Requires(seglog.FeatureState) && !l.Punched() {
