@@ -117,7 +117,7 @@ func (tx *transaction) commit(ctx context.Context, lock int64) error {
 // each replacement connection would add a process.
 func (p *pool) awaitOverdue(ctx context.Context, lock int64) {
 	if p.overdue.Add(1) == 1 {
-		p.log.Warn("a database commit has not finished; publishes are rejected until it does; check the synchronous standby")
+		p.log.Warn("rejecting publishes until a database commit finishes; check the synchronous standby")
 	}
 	defer p.overdue.Add(-1)
 	for {

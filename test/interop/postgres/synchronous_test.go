@@ -92,7 +92,7 @@ func TestSynchronousStandbyIsDown(t *testing.T) {
 				t.Errorf("after the broker's restart: got %d visible records, want 1", n)
 			}
 			if err := b.Admin().DeleteStream(bounded(t), nameOf(orders)); !strings.Contains(fmt.Sprint(err), "was not deleted") {
-				t.Fatalf("delete the stream: got %v, want a refusal", err)
+				t.Fatalf("delete the stream: got %v, want a rejection", err)
 			}
 
 			testkit.Must(t, standby.server.Run(bounded(t)))
@@ -104,6 +104,13 @@ func TestSynchronousStandbyIsDown(t *testing.T) {
 			}
 			b.publishWithRetry("resumed")
 			testkit.Must(t, b.Admin().DeleteStream(bounded(t), nameOf(orders)))
+
+			exec(t, c, "ALTER SYSTEM SET synchronous_standby_names = 'ANY 2 (walreceiver, missing)'")
+			exec(t, c, "SELECT pg_reload_conf()")
+			testkit.Eventually(t, "the standby is one of a quorum", func() bool { return countRows(t, c, "pg_stat_replication WHERE sync_state = 'quorum'") == 1 })
+			if err := b.Admin().DeleteStream(bounded(t), nameOf("s0")); !strings.Contains(fmt.Sprint(err), "was not deleted") {
+				t.Errorf("delete a stream with one of two standbys: got %v, want a rejection", err)
+			}
 		})
 	}
 }

@@ -43,7 +43,7 @@ type Stream interface {
 	Close() error
 }
 
-// DeleteChecker is a Stream that can refuse its deletion before that begins. CheckDelete may be called at any time.
+// DeleteChecker is a Stream that can reject its deletion before that begins. CheckDelete may be called at any time.
 type DeleteChecker interface {
 	CheckDelete(ctx context.Context) error
 }

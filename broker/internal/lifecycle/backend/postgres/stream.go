@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/route"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
 )
 
 // leaderSealWait is how long other brokers wait for the metadata leader to report a deleted stream's final offset.
@@ -91,8 +92,10 @@ func (s *databaseStream) CheckDelete(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, standbyCheckTimeout)
 	defer cancel()
 	if d := s.shard.Load(); d != nil && d.AwaitsStandby(ctx) {
-		return backend.NotReady("the stream was not deleted, because its database cannot finish commits; "+
-			"try again when the synchronous standby is back", nil)
+		return &stream.Error{
+			Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: stream.ReasonNotReady,
+			Message: "the stream was not deleted, because its database cannot finish commits; try again when the synchronous standby is back",
+		}
 	}
 	return nil
 }
