@@ -237,8 +237,8 @@ func responseError(resp *http.Response) error {
 		Status: resp.StatusCode, Code: CodeInternal, Retry: RetryOutcomeUnknown,
 		Message: strings.TrimSpace(fmt.Sprintf("response %s is not from a broker: %q", resp.Status, text)),
 	}
-	// A TLS listener of net/http rejects a plaintext request in HTTP/1.0.
-	if resp.TLS == nil && resp.StatusCode == http.StatusBadRequest && resp.Proto == "HTTP/1.0" {
+	// A TLS listener of net/http rejects a plaintext request in HTTP/1.0, without any header.
+	if resp.TLS == nil && resp.StatusCode == http.StatusBadRequest && resp.Proto == "HTTP/1.0" && len(resp.Header) == 0 {
 		e.Detail = &Detail{Reason: reasonTLSRequired}
 	}
 	return errors.Join(e, err)

@@ -112,7 +112,7 @@ func TestDrainWarnsOfMemoryShardsAndBlockedMoves(t *testing.T) {
 	}
 }
 
-func TestShardMoveIgnoresAStatusFromBeforeItsStart(t *testing.T) {
+func TestShardMoveIgnoresAnOlderStatus(t *testing.T) {
 	moving, stale, moved := clusterWithPins(), healthyCluster(), clusterWithPins()
 	moving.Moves = []admin.ClusterMove{{Name: ordersName, Shard: 2, From: "a", To: "b"}}
 	moving.Index, stale.Index, moved.Index = 2, 1, 3
