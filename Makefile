@@ -10,7 +10,7 @@ MAKEFLAGS += --no-print-directory
 export CGO_ENABLED := 0
 export GOFLAGS := $(shell . hack/env.sh && echo "$$GOFLAGS")
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION ?= $(shell hack/version.sh)
 DATA    ?= ./data
 IMAGE   ?= felix:$(VERSION)
 IMAGE_TAR_NAME ?= felix.local/felix:e2e

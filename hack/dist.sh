@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the release files listed in docs/start/install.md.
 #
-#   VERSION       version stamped into the binaries and file names (default: git describe)
+#   VERSION       version stamped into the binaries and file names (default: the release's number)
 #   IMAGE         image of the chart and the install manifest, NAME:TAG or NAME@DIGEST (default: felix:VERSION)
 #   PLATFORMS     space-separated OS/ARCH pairs (default: Linux and macOS on amd64 and arm64, Windows on amd64)
 #   DIST          output directory (default: dist)
@@ -18,7 +18,7 @@ sha256() {
 	if command -v sha256sum >/dev/null; then sha256sum "$@"; else shasum -a 256 "$@"; fi
 }
 
-version=${VERSION:-$(git describe --tags --always --dirty 2>/dev/null || echo unknown)}
+version=${VERSION:-$(hack/version.sh)}
 image=${IMAGE:-felix:$version}
 platforms=${PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64}
 
@@ -36,11 +36,11 @@ else
 	fail "IMAGE '$image' must be NAME:TAG or NAME@sha256:DIGEST"
 fi
 
-# Helm and krew require a semantic version. Anything else, such as a commit id, becomes a pre-release of the chart's version.
+# Helm and krew require a semantic version. Anything else, such as a commit id, becomes a pre-release of this release.
 if [[ $version =~ ^v?[0-9]+\.[0-9]+\.[0-9]+(-[A-Za-z0-9.-]+)?$ ]]; then
 	semver=${version#v}
 else
-	semver=$(sed -n 's/^version: //p' charts/felix/Chart.yaml)-dev-${version//[._]/-}
+	semver=$(hack/version.sh)-dev-${version//[._]/-}
 fi
 
 mkdir -p "${DIST:-dist}"

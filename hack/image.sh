@@ -29,7 +29,7 @@ done
 [ "$1" != push ] || go run -C hack/image . -name "$2" -check
 for dir in "${dirs[@]}"; do
 	echo "building for linux/${dir##*/}" >&2
-	GOOS=linux GOARCH=${dir##*/} go build -buildvcs=false -ldflags "-s -w -X main.version=${VERSION:-unknown}" -o "$dir/" ./cmd/felix ./cmd/felix-operator
+	GOOS=linux GOARCH=${dir##*/} go build -buildvcs=false -ldflags "-s -w -X main.version=${VERSION:-dev}" -o "$dir/" ./cmd/felix ./cmd/felix-operator
 done
 
 case $1 in

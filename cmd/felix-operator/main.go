@@ -12,10 +12,12 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/client-go/rest"
 	ctrl "sigs.k8s.io/controller-runtime"
+
+	"felix.dev/felix/internal/base/buildinfo"
 )
 
 // version is set by the linker.
-var version = "dev"
+var version = buildinfo.Unstamped
 
 // Exit statuses, which match those of the felix command.
 const (
@@ -44,11 +46,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, connect f
 		fmt.Fprintf(stderr, "felix-operator: %v\nRun 'felix-operator --help' for usage.\n", err)
 		return exitUsage
 	case o.printVersion:
-		fmt.Fprintln(stdout, version)
+		fmt.Fprintln(stdout, buildinfo.Version(version))
 		return 0
 	}
 	log := newLogger(stderr, o)
-	log.Info("starting", "version", version, "namespaces", o.namespaces, "leader_elect", o.leaderElect)
+	log.Info("starting", "version", buildinfo.Version(version), "namespaces", o.namespaces, "leader_elect", o.leaderElect)
 	cluster, err := connect()
 	if err == nil {
 		err = awaitAPIServer(ctx, cluster, o.healthAddr, log)

@@ -9,6 +9,8 @@ import (
 
 	"go.uber.org/goleak"
 	"k8s.io/client-go/rest"
+
+	"felix.dev/felix/internal/base/buildinfo"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.IgnoreCurrent()) }
@@ -22,7 +24,7 @@ func TestRun(t *testing.T) {
 		stdout, stderr string
 	}{
 		{name: "help", args: []string{"--help"}, stdout: "--leader-elect"},
-		{name: "version", args: []string{"--version"}, stdout: version},
+		{name: "version", args: []string{"--version"}, stdout: buildinfo.Version(version)},
 		{name: "misuse", args: []string{"--nope"}, status: exitUsage, stderr: "unknown flag: --nope"},
 		{name: "no cluster", status: exitFailure, stderr: `"error":"no cluster is named"`},
 		{name: "text", args: []string{"--log-format=text"}, status: exitFailure, stderr: `error="no cluster is named"`},
