@@ -32,9 +32,9 @@ func (a *app) notice(format string, args ...any) {
 
 func newRoot(env Env) *cobra.Command {
 	a := &app{env: env}
-	root := newParentCommand("felix", "Stream records to many subscribers over QUIC",
-		`Felix streams records to many subscribers over QUIC. This binary contains the broker, a command-line client, demos
-and benchmarks.
+	root := newParentCommand("felix", "Stream records to many subscribers",
+		`Felix streams records to many subscribers over QUIC, TCP, HTTP, WebSocket and the Kafka protocol. This binary
+contains the broker, a command-line client, demos and benchmarks.
 
 By default, a stalled subscriber does not block publishers or other subscribers. The broker disconnects it and sends it
 the offset to resume from.`,

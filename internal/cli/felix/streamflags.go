@@ -89,7 +89,7 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 	s.set.Var(&s.maxBytes, flagMaxBytes, "retention size limit, divided among the shards; 0 means no limit")
 	s.set.DurationVar(&s.maxAge, flagMaxAge, 0, "delete records older than this duration; 0 means no limit")
 	s.whenFull.register(cmd, flagWhenFull, "", "action at the --retain-bytes limit: delete the oldest records or reject publishes")
-	s.set.BoolVar(&s.compact, flagCompact, false, "report cleanup.policy=compact to Kafka clients; excludes retention limits, and keeps all records without --compaction")
+	s.set.BoolVar(&s.compact, flagCompact, false, "only report cleanup.policy=compact to Kafka clients, which excludes retention limits; to remove superseded records, use --compaction")
 	s.set.IntVar(&s.entries, flagEntries, 0, "maximum subscriber lag in batches; 0 uses the broker's setting (4096 by default)")
 	s.set.Var(&s.queueBytes, flagQueueBytes, "maximum subscriber lag in bytes; 0 uses the broker's setting (128 MiB by default)")
 	s.onFull.register(cmd, flagOnFull, "", "action when a subscriber exceeds the lag limit: disconnect it with a resume offset (DropNew), serve "+
@@ -98,7 +98,7 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 	s.fsync.register(cmd, flagFsync, "", "whether a Durable stream acknowledges after fsync (Always) or before it (Interval); Interval can "+
 		"lose recent records on power loss")
 	s.set.DurationVar(&s.fsyncEvery, flagFsyncEvery, 0, "fsync period for --fsync Interval; 0 uses the broker's setting (1s by default)")
-	s.codec.register(cmd, flagCodec, "", "compression of deliveries to clients that support it")
+	s.codec.register(cmd, flagCodec, "", "compression of deliveries to clients that support it (for disk space, use --storage-compression)")
 	s.storage.register(cmd, create)
 	return s
 }

@@ -81,7 +81,7 @@ func (e *NotFinalizedError) Error() string {
 	if e.Cause != nil {
 		text += fmt.Sprintf(" (%v)", e.Cause)
 	}
-	return text + ": upgrade all brokers, then run 'felix cluster finalize' or 'kubectl felix finalize'"
+	return text + ": upgrade all brokers to " + e.Capability.Version().release() + ", then run 'felix cluster finalize' or 'kubectl felix finalize'"
 }
 
 // TooOldError reports that a broker must not run, because it does not support the deployment's finalized version.

@@ -18,6 +18,17 @@ const (
 	testVersion Version = 1000
 )
 
+// releases has the first release that supports each format version above Baseline.
+var releases = map[Version]string{5: "0.2.0", 6: "0.2.0", 7: "0.3.0", 8: "0.4.0", 9: "0.5.0"}
+
+// release describes the releases that support v.
+func (v Version) release() string {
+	if number, ok := releases[v]; ok {
+		return number + " or later"
+	}
+	return "a build that supports it"
+}
+
 // Capability is a feature that brokers of an earlier format version cannot read or serve.
 type Capability int
 
