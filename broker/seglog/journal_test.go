@@ -71,13 +71,6 @@ func (j *memJournal) stop() {
 	j.wg.Wait()
 }
 
-func (j *memJournal) setHold(on bool) {
-	j.mu.Lock()
-	j.hold = on
-	j.changed.Broadcast()
-	j.mu.Unlock()
-}
-
 func (j *memJournal) Append(from, next uint64, data []byte, done func(from, next uint64, err error)) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()

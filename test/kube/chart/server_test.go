@@ -26,9 +26,6 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// waitTimeout limits each wait for the API server.
-const waitTimeout = time.Minute
-
 // connect returns a client with strict field validation.
 func connect(t *testing.T) client.Client {
 	t.Helper()

@@ -31,9 +31,6 @@ import (
 	"felix.dev/felix/test/kube/controllers/podsim"
 )
 
-// waitTimeout limits each wait. It allows for a busy host.
-const waitTimeout = 90 * time.Second
-
 // testEnv is a namespace with a simulated cluster and an operator.
 type testEnv struct {
 	*testing.T
