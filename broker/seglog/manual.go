@@ -55,9 +55,11 @@ func (l *Log) Checkpoint() error {
 }
 
 // WriteBehind starts a sync without waiting for it, if 8 MiB were appended since it last did. That shortens the next
-// Sync, which delays the commits of every log on the disk.
+// Sync, which delays the commits of every log on the disk. It does nothing during an append.
 func (l *Log) WriteBehind() {
-	l.appendMu.Lock() // no sync may begin during a Reset
+	if !l.appendMu.TryLock() { // no sync may begin during a Reset, and a stalled append must not block a reader
+		return
+	}
 	defer l.appendMu.Unlock()
 	appended := l.appendedBytes.Load()
 	if appended-l.writtenBehind < writeBehindBytes || l.Err() != nil || l.active.Load() == nil {

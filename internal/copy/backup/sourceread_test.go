@@ -63,6 +63,18 @@ func TestBackupRescuesRecordsThatCannotBeSynced(t *testing.T) {
 	})
 }
 
+func TestBackupRescuesRecordsFromAStalledDisk(t *testing.T) {
+	withUnsyncedOrders(t, func(t *testing.T, n *simcluster.Node, d *deployment) {
+		const stall = 5 * time.Minute // outlasts the backup's retries
+		n.Disk().SetSyncLatency(stall)
+		defer time.Sleep(stall)
+		defer n.Disk().SetSyncLatency(0)
+		if got := openRepository(t, t.TempDir()).create(d).Records; got != 5 {
+			t.Errorf("back up a log whose sync hangs: got %d records, want 5", got)
+		}
+	})
+}
+
 func TestIsolatedLeaderDoesNotReportTheEndOfItsLog(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := simcluster.Start(t, 3)

@@ -35,6 +35,8 @@ type Shard struct {
 	Skipped func() uint64
 	// Earlier holds the counts from before the shard was reopened, so that metrics never decrease.
 	Earlier Counts
+
+	syncing atomic.Pointer[sharedSync]
 }
 
 // Archive gives backups and restores access to the log of a shard that this broker serves.

@@ -3,7 +3,6 @@ package adminapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"felix.dev/felix/broker/admin"
@@ -18,8 +17,8 @@ import (
 // recordOverhead is at least the size of a record's header in a page.
 const recordOverhead = 42
 
-// readLog returns a page for a backup or a mirror. An end at or below the requested offset is not that of a deposed
-// leader. If the response has a shard count, its records survive a power loss.
+// readLog returns a page for a backup or a mirror. It confirms leadership before it reports an end at or below the
+// requested offset. If the response has a shard count, its records survive a power loss.
 func (req *logRequest) readLog(ctx context.Context, streams *registry.Registry, e *catalog.Entry, s *backend.Shard) (resp logResponse, _ error) {
 	if e.Restore.Pending {
 		return resp, restorePendingError()
@@ -40,7 +39,7 @@ func (req *logRequest) readLog(ctx context.Context, streams *registry.Registry, 
 	if err != nil {
 		return resp, err
 	}
-	if synced, err := syncBelow(s, end); !synced {
+	if synced, err := s.SyncBelow(end); !synced {
 		return resp, err // a mirror rejects a page without a shard count
 	}
 	resp.SealedEpoch = s.SealedEpoch()
@@ -48,19 +47,6 @@ func (req *logRequest) readLog(ctx context.Context, streams *registry.Registry, 
 		resp.Shards = newest.Spec.Shards
 	}
 	return resp, nil
-}
-
-// syncBelow makes the committed records below end durable, and reports whether they are. A disk failure is no error, so
-// that a backup can still rescue the records.
-func syncBelow(s *backend.Shard, end uint64) (synced bool, _ error) {
-	if !s.CommitsBeforeSync.Load() || s.Segments.Durable() >= end {
-		return true, nil
-	}
-	err := s.Segments.Sync()
-	if errors.Is(err, seglog.ErrClosed) {
-		return false, err
-	}
-	return err == nil, nil
 }
 
 // readCommitted returns the requested page and the offset after its last record, which is 0 if it is empty.
