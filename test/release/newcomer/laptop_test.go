@@ -21,9 +21,8 @@ var expectedOutput = map[string][][]string{
 		devBrokerOutput,
 		{`created orders \(Durable, 1 shard\)`, `published 2 records`, `(?m)^hello\nworld$`},
 		{`127\.0\.0\.1:9092`, `http://127\.0\.0\.1:5080`},
-		nil,
-		nil,
 		{`(?m)^hello\nworld\nshipped\npaid$`},
+		nil,
 	},
 	"docs/start/local.md": {
 		devBrokerOutput,
