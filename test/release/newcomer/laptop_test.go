@@ -39,7 +39,7 @@ var expectedOutput = map[string][][]string{
 	"docs/start/go-client.md": {
 		devBrokerOutput,
 		nil,
-		{`(?m)^0: payment 0\n1: payment 1\n2: payment 2\nresume at 3$`},
+		{`(?m)^shard 2, offset 0: payment 0\nshard 2, offset 1: payment 1\nshard 2, offset 2: payment 2\nresume at \[0 0 3 0\]$`},
 	},
 	"docs/start/http.md": {
 		{`HTTP +http://127\.0\.0\.1:5080`},
@@ -52,7 +52,9 @@ var expectedOutput = map[string][][]string{
 		devBrokerOutput,
 		{`Successfully installed .*felix.client`},
 		nil,
-		{`(?m)^0 b'from Python'$`},
+		{`(?m)^2 0 b'from Python'$`},
+		nil,
+		{`(?m)^customer-7 = from Python\ncustomer-7 was deleted$`},
 	},
 }
 
