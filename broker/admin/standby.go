@@ -179,6 +179,9 @@ func (s Stream) oldestOffsets(from uint32) (offsets []uint64, _ error) {
 		return []uint64{s.FirstOffset}, nil
 	}
 	for _, k := range s.Shards {
+		if k.Error == "" && k.Group != 0 && k.Leader == "" {
+			k.Error = "its Raft group has no leader"
+		}
 		if k.Shard >= from && (k.Error != "" || k.Reason != "") && k.NextOffset == 0 {
 			return nil, &Error{Code: CodeShardUnavailable, Retry: RetryAfter, Message: fmt.Sprintf("shard %d of stream %s is unavailable: %s", k.Shard, s.Spec.Name, k.Error)}
 		}

@@ -68,6 +68,35 @@ func (s *Peers) Register(streams *registry.Registry) {
 	})
 }
 
+// brokerOf returns the leader or owner of a shard, or "" if it has none.
+func brokerOf(k *admin.Shard) string {
+	if k.Group == 0 {
+		return k.Owner
+	}
+	return k.Leader
+}
+
+func markNotReported(k *admin.Shard) {
+	k.Error, k.Reason = fmt.Sprintf("shard status is unknown: its broker %s did not report it", brokerOf(k)), reasonNotReported
+}
+
+// markUnopened describes the shards that this broker has yet to open as its peers do. They would otherwise look empty.
+func (a Streams) markUnopened(streams []admin.Stream) {
+	for i := range streams {
+		for j := range streams[i].Shards {
+			k := &streams[i].Shards[j]
+			if k.NextOffset != 0 || k.Error != "" || brokerOf(k) != a.Peers.Node {
+				continue
+			}
+			if st := a.Registry.Status(route.Key{Incarnation: streams[i].Incarnation, Shard: k.Shard}); st.Shard == nil {
+				markNotReported(k)
+			} else if st.Shard.Mark() != 0 { // it has opened meanwhile
+				describeShard(k, &st)
+			}
+		}
+	}
+}
+
 func (s *Peers) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -76,10 +105,7 @@ func (s *Peers) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 	for i := range streams {
 		for j := range streams[i].Shards {
 			k := &streams[i].Shards[j]
-			node := k.Leader
-			if k.Group == 0 {
-				node = k.Owner
-			}
+			node := brokerOf(k)
 			if node == "" || node == s.Node || k.Error != "" {
 				continue
 			}
@@ -119,7 +145,7 @@ func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, 
 				k.StateBytes = got.StateBytes
 				continue
 			}
-			k.Error, k.Reason = fmt.Sprintf("shard status is unknown: its broker %s did not report it", node), reasonNotReported
+			markNotReported(k)
 			if err != nil {
 				k.Detail = err.Error()
 			}

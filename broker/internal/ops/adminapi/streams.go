@@ -64,6 +64,7 @@ func (a Streams) lookup(name catalog.Name) (*registry.Stream, error) {
 func (a Streams) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 	if a.Peers != nil {
 		markLost(a.Peers.Cluster.State(), streams)
+		a.markUnopened(streams)
 		a.Peers.fillRemoteStatus(ctx, streams)
 	}
 }
