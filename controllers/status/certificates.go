@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -40,11 +41,13 @@ func certificatesCondition(b *v1alpha1.FelixBroker, o *Observation, members []me
 			overdue = append(overdue, fmt.Sprintf("%s expires on %s and is overdue for renewal", c.name, formatDate(c.notAfter)))
 		}
 	}
-	switch {
+	switch last := meta.FindStatusCondition(b.Status.Conditions, v1alpha1.ConditionCertificatesValid); {
 	case len(overdue) > 0:
 		return stateFalse(v1alpha1.ReasonExpiringSoon, strings.Join(overdue[:min(len(overdue), 4)], "; "))
 	case o.Rotation != "" && o.Rotation != pki.PhaseStable:
 		return stateFalse(v1alpha1.ReasonRotatingCA, withCause("CA rotation is in phase "+string(o.Rotation), o.RotationWaits))
+	case o.Rotation == "" && b.Spec.State == v1alpha1.StatePaused && last != nil && last.Reason == v1alpha1.ReasonRotatingCA:
+		return stateFalse(v1alpha1.ReasonRotatingCA, "CA rotation continues when the FelixBroker is resumed")
 	}
 	return asExpected("all certificates are valid")
 }
