@@ -193,7 +193,7 @@ func isNotFound(err error) bool {
 }
 
 func (s *liveStream) read(sub *client.Subscription) {
-	defer sub.Close()
+	defer func() { _ = sub.Close() }()
 	for {
 		e, err := sub.Next(s.ctx)
 		s.locked(func() {

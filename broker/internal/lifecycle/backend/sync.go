@@ -35,7 +35,7 @@ func (s *Shard) SyncBelow(end uint64) (synced bool, _ error) {
 			return false, sync.err
 		}
 		if sync.err != nil {
-			return s.Segments.Durable() >= end, nil
+			return false, nil //nolint:nilerr // the result reports the failure
 		}
 	}
 	return true, nil
