@@ -65,7 +65,7 @@ func (c *Cluster) Leader(stream string, shard uint32, except ...Member) Member {
 	c.T.Helper()
 	var found Member
 	var last any
-	c.Until("somebody leads "+stream, func() bool {
+	c.Until("a broker leads "+stream, func() bool {
 		for _, m := range c.Members {
 			if !m.Running() || slices.Contains(except, m) {
 				continue
@@ -108,7 +108,7 @@ func (c *Cluster) ownerAt(m Member, stream string, shard uint32) (string, error)
 func (c *Cluster) UntilInSync() {
 	c.T.Helper()
 	var last any
-	c.Until("everybody is in sync", func() bool {
+	c.Until("every broker is in sync", func() bool {
 		s, err := c.Status()
 		if last = any(s); err != nil {
 			last = err

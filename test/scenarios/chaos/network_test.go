@@ -104,7 +104,7 @@ func TestRecoversAfterFullPartition(t *testing.T) {
 			c.Sim.Net.HealAll()
 			begin := time.Now()
 			w.AwaitProgress()
-			t.Logf("%v until everybody was acknowledged again", time.Since(begin).Round(time.Millisecond))
+			t.Logf("%v until every publisher was acknowledged again", time.Since(begin).Round(time.Millisecond))
 		}
 		w.Finish()
 	})
