@@ -178,6 +178,8 @@ func toError(err error) *Error {
 		return &Error{Code: CodeAlreadyExists, Retry: RetryFatal, Message: err.Error()}
 	case errors.Is(err, catalog.ErrStandby):
 		return &Error{Code: CodeRefused, Retry: RetryFatal, Message: err.Error(), Detail: &Detail{Reason: ReasonStandby}}
+	case errors.Is(err, catalog.ErrSuperseded):
+		return &Error{Code: CodeRefused, Retry: RetryFatal, Message: err.Error(), Detail: &Detail{Reason: ReasonSuperseded}}
 	case errors.Is(err, catalog.ErrConflict):
 		return &Error{Code: CodeConflict, Retry: RetryFatal, Message: err.Error()}
 	case errors.Is(err, auth.ErrTooManyStreams):

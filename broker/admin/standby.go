@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/rules/mirrorrole"
 	"felix.dev/felix/internal/rules/oldbroker"
 )
 
@@ -21,6 +22,19 @@ type Standbys interface {
 
 // ReasonStandby is the reason of an error for a change that a standby stream does not accept.
 const ReasonStandby = "standby"
+
+// ReasonSuperseded is the reason of an error for the standby of a source whose successor was deleted after a failover.
+const ReasonSuperseded = "superseded"
+
+// The values of Mirror.Reason.
+const (
+	RoleSwitch        = mirrorrole.Switch        // a planned switch promoted or demoted the stream
+	RoleSwitchAborted = mirrorrole.SwitchAborted // the standby has returned a planned switch to its source
+	RoleFailover      = mirrorrole.Failover      // the stream was promoted by force, or made read-only after that
+	RoleDrill         = mirrorrole.Drill         // the stream was promoted by force, and its source remains in production
+	RoleSourceDeleted = mirrorrole.SourceDeleted // a mirror no longer finds the standby's source
+	RoleIncomplete    = mirrorrole.Incomplete    // the standby has not caught up since it was created
+)
 
 // Mirror is a stream's role in mirroring between clusters.
 type Mirror struct {
@@ -42,6 +56,9 @@ type Mirror struct {
 	Forced bool `json:"forced,omitempty"`
 	// Why copying has stopped permanently.
 	Stopped string `json:"stopped,omitempty"`
+	// Why the stream has its role: switch, switch_aborted, failover, drill, source_deleted or incomplete. Empty for an
+	// ordinary standby, and for a role that was set before format version 9 was finalized.
+	Reason string `json:"reason,omitempty"`
 }
 
 // SourceLayout is the state of a source stream that a standby adopts together with its settings.
@@ -78,6 +95,10 @@ type StandbyRequest struct {
 	Layout SourceLayout `json:"layout,omitzero"`
 	// Version of the source's settings.
 	SourceVersion uint64 `json:"source_version,omitempty"`
+	// Whether to mark the standby as incomplete. The caller removes the mark once the standby has caught up.
+	Incomplete bool `json:"incomplete,omitempty"`
+	// Whether to copy the source even if a stream that replaced it in a failover was deleted.
+	Resync bool `json:"resync,omitempty"`
 }
 
 // StandbyUpdate is a request to copy a source's settings to its standby, or to stop the standby.
@@ -98,6 +119,11 @@ type StandbyUpdate struct {
 	SourceVersion uint64 `json:"source_version,omitempty"`
 	// Why copying must stop. The first reason is retained, and settings in the same request are ignored.
 	Stopped string `json:"stopped,omitempty"`
+	// New reason for the role, instead of any other change. A standby accepts incomplete, source_deleted and an empty
+	// string. A stream in a drill accepts failover.
+	RoleReason *string `json:"role_reason,omitempty"`
+	// Whether to give up the planned switch for which the source was demoted, instead of any other change.
+	AbortSwitch bool `json:"abort_switch,omitempty"`
 }
 
 // DemoteRequest is a request to turn a writable stream into a standby.
@@ -132,6 +158,10 @@ type PromoteRequest struct {
 	Force bool `json:"force,omitempty"`
 	// Highest offset that the source is known to have reached.
 	HighestOffset uint64 `json:"highest_offset,omitempty"`
+	// Purpose of a forced promotion: failover or drill. It requires format version 9.
+	RoleReason string `json:"role_reason,omitempty"`
+	// Whether to make a demoted stream writable as it is. The caller must have aborted the switch in its successor.
+	AbortSwitch bool `json:"abort_switch,omitempty"`
 }
 
 // NewStandbyRequest returns the request that creates a standby of source. It fails with a retryable error if the oldest
@@ -200,7 +230,7 @@ func standbyPath(name Name) string {
 func (c *Client) CreateStandby(ctx context.Context, req StandbyRequest) (Stream, error) {
 	var st Stream
 	_, err := c.do(ctx, http.MethodPost, standbysPath, nil, req, &st)
-	if req.Layout.dropPlacements(err) {
+	if req.Layout.dropPlacements(err) || req.dropReasons(err) {
 		return c.CreateStandby(ctx, req)
 	}
 	return st, err
@@ -222,6 +252,15 @@ func (l *SourceLayout) dropPlacements(err error) bool {
 	rejected := err != nil && l.Placements != nil && oldbroker.RejectsField(err.Error(), "placements")
 	if rejected {
 		l.Placements = nil
+	}
+	return rejected
+}
+
+// dropReasons is like dropPlacements, for the fields that concern the reasons of roles.
+func (r *StandbyRequest) dropReasons(err error) bool {
+	rejected := err != nil && (r.Incomplete && oldbroker.RejectsField(err.Error(), "incomplete") || r.Resync && oldbroker.RejectsField(err.Error(), "resync"))
+	if rejected {
+		r.Incomplete, r.Resync = false, false
 	}
 	return rejected
 }

@@ -61,7 +61,7 @@ func (c RecoverCluster) apply(t *transition) error {
 	}
 	var raised fifo[tombstone]
 	for _, g := range t.next.tombstones.list() {
-		raised = raised.push(g.name.key(), tombstone{name: g.name, floors: c.raiseOffsets(g.floors), floor: c.raiseOffset(g.floor)})
+		raised = raised.push(g.name.key(), tombstone{name: g.name, floors: c.raiseOffsets(g.floors), floor: c.raiseOffset(g.floor), superseded: g.superseded})
 	}
 	t.next.tombstones, t.next.floor = raised, c.raiseOffset(t.next.floor)
 	return nil

@@ -40,6 +40,9 @@ func (c CreateStream) apply(t *transition) error {
 		return err
 	}
 	g := t.takeTombstone(spec.Name)
+	if n := c.Standby; n != nil && !n.Resync && g.superseded != "" && g.superseded == n.Peer {
+		return fmt.Errorf("catalog: create %s: %w", spec.Name.Describe(), ErrSuperseded)
+	}
 	e := (&Entry{
 		Spec: spec, Incarnation: c.Incarnation, CreatedAt: t.at, RequestID: c.RequestID, Owner: c.Owner, Places: places,
 		floors: g.floors, floor: g.floor, Epochs: Epochs{Routed: c.Routed},

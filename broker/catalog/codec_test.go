@@ -30,7 +30,7 @@ func everyCommand() []Command {
 	}
 	return []Command{
 		FoundCluster{Cluster: "c1", Settings: Settings{Groups: 8, Replicas: 3, MaxStreams: 10, MaxGraves: 20, ReserveBlock: 30}, Founder: member(1), Importing: true},
-		ImportStreams{Entries: []Entry{*entry.withShards(1)}, Graves: []tombstone{{name("g"), []uint64{1, 2}, 3}}, Floor: 9},
+		ImportStreams{Entries: []Entry{*entry.withShards(1)}, Graves: []tombstone{{name: name("g"), floors: []uint64{1, 2}, floor: 3}}, Floor: 9},
 		FinishImport{},
 		SetSettings{Settings: Settings{Replicas: 5}},
 		CreateStream{Spec: full, Incarnation: incarnation(1), RequestID: "r", Places: []ShardPlace{place}},

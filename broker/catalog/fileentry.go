@@ -81,6 +81,8 @@ type fileTombstone struct {
 
 	Floors []uint64 `json:"floors"`
 	Floor  uint64   `json:"floor,omitempty"`
+
+	Superseded string `json:"superseded,omitempty"` // added in format version 9
 }
 
 func (f fileName) name() Name { return Name(f) }
@@ -148,11 +150,11 @@ func entryFromFile(f fileStream) (*Entry, error) {
 }
 
 func tombstoneToFile(g *tombstone) fileTombstone {
-	return fileTombstone{fileName: fileName(g.name), Floors: g.floors, Floor: g.floor}
+	return fileTombstone{fileName: fileName(g.name), Floors: g.floors, Floor: g.floor, Superseded: g.superseded}
 }
 
 func tombstoneFromFile(f fileTombstone) tombstone {
-	return tombstone{name: f.name(), floors: f.Floors, floor: f.Floor}
+	return tombstone{name: f.name(), floors: f.Floors, floor: f.Floor, superseded: f.Superseded}
 }
 
 // unmarshalStrict decodes JSON, and rejects unknown fields and trailing data.

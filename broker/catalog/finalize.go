@@ -86,6 +86,8 @@ func Requires(cmd Command) capability.Capability {
 		return capability.Test
 	case usesCordon(cmd):
 		return capability.Cordons
+	case usesRoleReason(cmd):
+		return capability.RoleReasons
 	case usesKafkaRouting(cmd):
 		return capability.KafkaRouting
 	case usesPlacements(cmd):

@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/rules/mirrorrole"
 )
 
 const (
@@ -35,6 +36,7 @@ type Mirror struct {
 	Promoting bool   `json:"promoting,omitempty"`
 	Forced    bool   `json:"forced,omitempty"`
 	Stopped   string `json:"stopped,omitempty"`
+	Reason    string `json:"reason,omitempty"` // added in format version 9
 }
 
 // SourceState is what a standby copies from its source's entry, apart from the settings.
@@ -56,6 +58,10 @@ type NewStandby struct {
 	Origin string      `json:"origin"`
 	Turn   uint64      `json:"turn,omitempty"`
 	Source SourceState `json:"source,omitzero"`
+	// Incomplete marks the standby until it has caught up. It requires command version 9.
+	Incomplete bool `json:"incomplete,omitempty"`
+	// Resync permits a source whose successor was deleted after a failover. It requires command version 9.
+	Resync bool `json:"resync,omitempty"`
 }
 
 // MirrorAction is the effect of a MirrorStep.
@@ -74,6 +80,10 @@ const (
 	FinishPromotion MirrorAction = "finish_promotion"
 	// RecoverDemotion makes a stream a stopped standby, after a forced recovery has lost a demotion that a shard retains.
 	RecoverDemotion MirrorAction = "recover_demotion"
+	// SetRoleReason stores the step's RoleReason, and leaves the role as it is. It requires command version 9.
+	SetRoleReason MirrorAction = "set_reason"
+	// AbortSwitch makes a standby pass the turn that its demoted source has offered. It requires command version 9.
+	AbortSwitch MirrorAction = "abort_switch"
 )
 
 // MirrorStep changes a stream's role, or the settings of a standby. It fails with ErrConflict unless Epoch is current or
@@ -89,6 +99,8 @@ type MirrorStep struct {
 	// Shards is the number of shards that were checked for a planned promotion.
 	Shards uint32 `json:"shards,omitempty"`
 	Resume uint64 `json:"resume,omitempty"`
+	// RoleReason becomes Mirror.Reason in a Demote, BeginPromotion or SetRoleReason. It requires command version 9.
+	RoleReason string `json:"role_reason,omitempty"`
 }
 
 // HasLog reports whether brokers store the stream's records on their disks.
@@ -109,6 +121,9 @@ func (n *NewStandby) standbyEntry(e Entry, g tombstone) (*Entry, error) {
 	e.Mirror, e.Version = Mirror{Standby: true, Epoch: 1, Peer: n.Peer, Turn: n.Turn}, n.Source.Version
 	if !e.Spec.HasLog() { // the offsets are unrelated to the source's
 		return &e, nil
+	}
+	if n.Incomplete {
+		e.Mirror.Reason = mirrorrole.Incomplete
 	}
 	e.Mirror.Origin, e.FirstOffsets, e.floors, e.floor = n.Origin, nil, nil, g.highestFloor()
 	e.Epochs.Routed = true
@@ -155,6 +170,8 @@ func (s *MirrorStep) apply(t *transition, existing *Entry, places []ShardPlace) 
 		err = s.demote(&e)
 	case s.Action == RecoverDemotion:
 		e.recoverDemotion()
+	case s.Action == SetRoleReason:
+		err = m.setReason(s.RoleReason)
 	case !m.Standby:
 		err = fmt.Errorf("%w: it is not a standby", ErrConflict)
 	case m.Promoting && s.Action == FinishPromotion:
@@ -163,12 +180,14 @@ func (s *MirrorStep) apply(t *transition, existing *Entry, places []ShardPlace) 
 		err = fmt.Errorf("%w: it is being promoted", ErrConflict)
 	case s.Action == StopStandby && len(s.Reason) <= MaxStopReasonBytes:
 		m.Stopped = cmp.Or(m.Stopped, s.Reason)
+	case s.Action == AbortSwitch:
+		m.abortSwitch()
 	case m.Stopped != "" && !s.Force:
 		err = fmt.Errorf("%w: its mirror has stopped: %s", ErrConflict, m.Stopped)
 	case s.Action == BeginPromotion && !s.Force && s.Shards != e.Spec.Shards:
 		err = fmt.Errorf("%w: it has %d shards", ErrConflict, e.Spec.Shards)
 	case s.Action == BeginPromotion:
-		m.Epoch, m.Promoting, m.Forced, m.Demoted = m.Epoch+1, true, s.Force, false
+		m.Epoch, m.Promoting, m.Forced, m.Demoted, m.Reason = m.Epoch+1, true, s.Force, false, s.RoleReason
 	case s.Action == FollowSource && s.Spec != nil:
 		err = s.follow(t, &e, places)
 	default:
@@ -216,7 +235,7 @@ func (s *MirrorStep) demote(e *Entry) error {
 	case e.Epochs.Adding != nil:
 		return fmt.Errorf("%w: shards are being added", ErrStale)
 	}
-	e.Mirror = Mirror{Standby: true, Demoted: true, Epoch: m.Epoch + 1, Origin: m.Origin, Peer: s.Successor, Turn: m.Turn + 1}
+	e.Mirror = Mirror{Standby: true, Demoted: true, Epoch: m.Epoch + 1, Origin: m.Origin, Peer: s.Successor, Turn: m.Turn + 1, Reason: s.RoleReason}
 	if !s.Force { // otherwise the successor may lack a stored batch, so its retry must fail
 		e.DemotedShards = e.Spec.Shards
 	}
@@ -238,7 +257,7 @@ func (e *Entry) recoverDemotion() {
 
 func (s *MirrorStep) finishPromotion(e *Entry) {
 	m := e.Mirror
-	e.Mirror = Mirror{Epoch: m.Epoch + 1, Origin: m.Origin, Peer: m.Peer, Turn: m.Turn + 1, Forced: m.Forced}
+	e.Mirror = Mirror{Epoch: m.Epoch + 1, Origin: m.Origin, Peer: m.Peer, Turn: m.Turn + 1, Forced: m.Forced, Reason: m.Reason}
 	if s.Resume > 0 && e.Spec.HasLog() {
 		e.floors, e.floor = e.FirstOffsets, max(s.Resume, (&tombstone{floors: e.floors, floor: e.floor}).highestFloor())
 	}

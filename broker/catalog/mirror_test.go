@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/rules/mirrorrole"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -144,7 +145,10 @@ func TestStaleStepsNeverMakeBothStreamsWritable(t *testing.T) {
 				step.Action = Demote
 			case own.Promoting:
 				step.Action = FinishPromotion
-			case other.Demoted && other.Turn == own.Turn+1:
+			case other.Demoted && other.Turn == own.Turn+1 && random.IntN(3) == 0:
+				step.Action = AbortSwitch
+			case other.Demoted && other.Turn == own.Turn+1,
+				own.Demoted && other.Reason == mirrorrole.SwitchAborted && other.Turn == own.Turn+1:
 				step.Action = BeginPromotion
 			case other.Standby:
 				continue

@@ -24,7 +24,7 @@ var errorsByReason = map[string]error{
 	"exists": ErrExists, "not_found": ErrNotFound, "limit": ErrLimit, "deleting": ErrDeleting,
 	"importing": ErrImporting, "placement": ErrPlacement, "stale": ErrStale, "no_cluster": ErrNoCluster,
 	"other_cluster": ErrOtherCluster, "no_broker": ErrNoBroker, "node_taken": ErrNodeTaken, "removed": ErrRemoved,
-	"full": ErrFull, "conflict": ErrConflict, "standby": ErrStandby,
+	"full": ErrFull, "conflict": ErrConflict, "standby": ErrStandby, "superseded": ErrSuperseded,
 }
 
 type resultJSON struct {

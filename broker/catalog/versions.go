@@ -39,6 +39,8 @@ func CommandVersion(cmd Command) int {
 	switch {
 	case usesCordon(cmd):
 		return int(capability.Cordons.Version())
+	case usesRoleReason(cmd):
+		return int(capability.RoleReasons.Version())
 	case usesPlacements(cmd), usesKafkaRouting(cmd):
 		return versionKeyOrder
 	case usesShardLimit(cmd), usesEpochs(cmd), usesCompaction(cmd), usesStorageCompression(cmd), usesTopicConfig(cmd), usesMirror(cmd):

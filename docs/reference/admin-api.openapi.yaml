@@ -1920,6 +1920,9 @@ components:
         stopped:
           description: Why copying has stopped permanently.
           type: string
+        reason:
+          description: 'Why the stream has its role: switch, switch_aborted, failover, drill, source_deleted or incomplete. Empty for an ordinary standby, and for a role that was set before format version 9 was finalized.'
+          type: string
     SourceLayout:
       description: The state of a source stream that a standby adopts together with its settings.
       type: object
@@ -1978,6 +1981,12 @@ components:
           description: Version of the source's settings.
           type: integer
           format: uint64
+        incomplete:
+          description: Whether to mark the standby as incomplete. The caller removes the mark once the standby has caught up.
+          type: boolean
+        resync:
+          description: Whether to copy the source even if a stream that replaced it in a failover was deleted.
+          type: boolean
     StandbyUpdate:
       description: A request to copy a source's settings to its standby, or to stop the standby.
       type: object
@@ -2010,6 +2019,12 @@ components:
         stopped:
           description: Why copying must stop. The first reason is retained, and settings in the same request are ignored.
           type: string
+        role_reason:
+          description: New reason for the role, instead of any other change. A standby accepts incomplete, source_deleted and an empty string. A stream in a drill accepts failover.
+          type: string
+        abort_switch:
+          description: Whether to give up the planned switch for which the source was demoted, instead of any other change.
+          type: boolean
     DemoteRequest:
       description: A request to turn a writable stream into a standby.
       type: object
@@ -2060,6 +2075,12 @@ components:
           description: Highest offset that the source is known to have reached.
           type: integer
           format: uint64
+        role_reason:
+          description: 'Purpose of a forced promotion: failover or drill. It requires format version 9.'
+          type: string
+        abort_switch:
+          description: Whether to make a demoted stream writable as it is. The caller must have aborted the switch in its successor.
+          type: boolean
     FinishRestoreRequest:
       description: A request to complete the restore of a stream.
       type: object

@@ -73,6 +73,7 @@ const (
 	KeptTombstones
 	KafkaRouting
 	Cordons
+	RoleReasons
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -120,6 +121,7 @@ var table = [...]struct {
 	KeptTombstones:    {"compaction of streams with added shards", 9},
 	KafkaRouting:      {"the routings murmur2 and crc32", 9},
 	Cordons:           {"cordoned brokers", 9},
+	RoleReasons:       {"failover drills and aborted switches", 9},
 	Test:              {"the test capability", testVersion},
 }
 

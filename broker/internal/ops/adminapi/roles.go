@@ -44,9 +44,11 @@ func (a Backups) CreateStandby(ctx context.Context, req admin.StandbyRequest) (a
 			req.Origin = stream.RestoredPrefix + req.Source
 		}
 	}
-	s, _, err := a.Registry.CreateFrom(ctx, catalog.CreateStream{
-		Spec: *spec, Standby: &catalog.NewStandby{Peer: req.Source, Origin: req.Origin, Turn: req.Turn, Source: source},
-	})
+	standby := &catalog.NewStandby{Peer: req.Source, Origin: req.Origin, Turn: req.Turn, Source: source}
+	if a.Capabilities.Enabled(capability.RoleReasons) {
+		standby.Incomplete, standby.Resync = req.Incomplete, req.Resync
+	}
+	s, _, err := a.Registry.CreateFrom(ctx, catalog.CreateStream{Spec: *spec, Standby: standby})
 	if err != nil {
 		return admin.Stream{}, adminError(err)
 	}
@@ -83,6 +85,10 @@ func (a Backups) UpdateStandby(ctx context.Context, name admin.Name, req admin.S
 	}
 	step := catalog.MirrorStep{Action: catalog.FollowSource, Epoch: req.Epoch}
 	switch {
+	case req.AbortSwitch:
+		step.Action = catalog.AbortSwitch
+	case req.RoleReason != nil:
+		step.Action, step.RoleReason = catalog.SetRoleReason, *req.RoleReason
 	case req.Stopped != "":
 		step.Action, step.Reason = catalog.StopStandby, strings.ToValidUTF8(req.Stopped[:min(len(req.Stopped), catalog.MaxStopReasonBytes)], "")
 	case req.Spec == nil:
@@ -112,7 +118,9 @@ func (a Backups) DemoteStream(ctx context.Context, name admin.Name, req admin.De
 	if err != nil {
 		return admin.Demoted{}, err
 	}
-	s, err := a.stepCatalog(ctx, e, catalog.MirrorStep{Action: catalog.Demote, Epoch: req.Epoch, Successor: req.Successor, Force: req.Force})
+	s, err := a.stepCatalog(ctx, e, catalog.MirrorStep{
+		Action: catalog.Demote, Epoch: req.Epoch, Successor: req.Successor, Force: req.Force, RoleReason: a.impliedReason(req.Force),
+	})
 	if err != nil {
 		return admin.Demoted{}, err
 	}
@@ -136,6 +144,10 @@ func (a Backups) PromoteStream(ctx context.Context, name admin.Name, req admin.P
 	if req.HighestOffset > math.MaxInt64 {
 		return admin.Stream{}, fatalError(admin.CodeInvalidRequest, "highest_offset %d is out of range", req.HighestOffset)
 	}
+	reason, err := a.promotionReason(req)
+	if err != nil {
+		return admin.Stream{}, err
+	}
 	e, err := a.roleEntry(ctx, name, req.Incarnation)
 	if err != nil {
 		return admin.Stream{}, err
@@ -144,7 +156,9 @@ func (a Backups) PromoteStream(ctx context.Context, name admin.Name, req admin.P
 	case req.Epoch > m.Epoch: // the catalog could reach that epoch, and begin the promotion unchecked
 		err = fatalError(admin.CodeConflict, "the mirror epoch of stream %s is %d instead of %d", name, m.Epoch, req.Epoch)
 	case req.Epoch < m.Epoch || !m.Standby || m.Promoting: // the catalog tells a repeated request from a stale one
-	case req.Force:
+	case req.AbortSwitch && !(m.Demoted && m.Reason == admin.RoleSwitch):
+		err = fatalError(admin.CodeConflict, "stream %s is not the demoted source of an incomplete switch", name)
+	case req.Force, req.AbortSwitch:
 		err = a.checkAvailable(ctx, e)
 	case m.Stopped == "":
 		err = a.checkCopied(ctx, e, req.NextOffsets)
@@ -152,7 +166,9 @@ func (a Backups) PromoteStream(ctx context.Context, name admin.Name, req admin.P
 	if err != nil {
 		return admin.Stream{}, err
 	}
-	s, err := a.stepCatalog(ctx, e, catalog.MirrorStep{Action: catalog.BeginPromotion, Epoch: req.Epoch, Force: req.Force, Shards: e.Spec.Shards})
+	s, err := a.stepCatalog(ctx, e, catalog.MirrorStep{
+		Action: catalog.BeginPromotion, Epoch: req.Epoch, Force: req.Force, Shards: e.Spec.Shards, RoleReason: reason,
+	})
 	if err == nil && s.Entry.Mirror.Promoting {
 		s, err = a.finishPromotion(ctx, s.Entry, req.HighestOffset)
 	}
@@ -163,6 +179,32 @@ func (a Backups) PromoteStream(ctx context.Context, name admin.Name, req admin.P
 		return admin.Stream{}, roleChangingError(e)
 	}
 	return a.view(ctx, s), nil
+}
+
+// impliedReason returns the reason that a demotion stores, or "" if the format version has no reasons.
+func (a Backups) impliedReason(forced bool) string {
+	switch {
+	case !a.Capabilities.Enabled(capability.RoleReasons):
+		return ""
+	case forced:
+		return admin.RoleFailover
+	}
+	return admin.RoleSwitch
+}
+
+// promotionReason returns the reason that a promotion stores. Only the caller knows the purpose of a forced promotion.
+func (a Backups) promotionReason(req admin.PromoteRequest) (string, error) {
+	switch {
+	case req.Force && req.AbortSwitch:
+		return "", fatalError(admin.CodeInvalidRequest, `"force" and "abort_switch" exclude each other`)
+	case req.RoleReason == "" && req.Force:
+		return "", nil
+	case req.RoleReason == "":
+		return a.impliedReason(false), nil
+	case !req.Force || req.RoleReason != admin.RoleFailover && req.RoleReason != admin.RoleDrill:
+		return "", fatalError(admin.CodeInvalidRequest, "role_reason %.40q: only a forced promotion has one, and it must be failover or drill", req.RoleReason)
+	}
+	return req.RoleReason, adminError(a.Capabilities.Require(capability.RoleReasons))
 }
 
 // checkAvailable returns an error if a shard would keep a forced promotion from completing.

@@ -1,0 +1,67 @@
+package catalog
+
+import (
+	"errors"
+	"testing"
+
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/internal/rules/mirrorrole"
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestRoleReasonsRequireVersion9(t *testing.T) {
+	create := createStandby(incarnation(2))
+	create.Standby.Incomplete, create.Standby.Resync = true, true
+	commands := []Command{create, ImportStreams{Graves: []tombstone{{name: name("s"), floors: []uint64{7}, superseded: incarnation(2)}}}}
+	for _, step := range []*MirrorStep{
+		{Action: SetRoleReason, Epoch: 1},
+		{Action: AbortSwitch, Epoch: 1},
+		{Action: BeginPromotion, Epoch: 2, Force: true, RoleReason: mirrorrole.Drill},
+		{Action: Demote, Epoch: 4, Successor: incarnation(2), RoleReason: mirrorrole.Switch},
+	} {
+		commands = append(commands, UpdateStream{Name: name("s"), Change: Change{Mirror: step}})
+	}
+	golden(t, "testdata/commands-v9-reasons.jsonl", 9, commands)
+	for _, cmd := range commands {
+		if got := Requires(cmd); got != capability.RoleReasons {
+			t.Errorf("Requires(%+v): got %s, want %s", cmd, got, capability.RoleReasons)
+		}
+	}
+}
+
+func TestStreamDeletedAfterAFailoverIsNotCopiedAgain(t *testing.T) {
+	cfg := testConfig(t)
+	c := open(t, cfg)
+	testkit.Must(t, c.FinalizeNew(9))
+	create, other := createStandby(incarnation(2)), createStandby(incarnation(3))
+	other.Spec.Name, other.Standby.Incomplete = name("other"), true
+	for _, cmd := range []CreateStream{create, other} {
+		_, _, err := c.CreateFrom(cmd)
+		testkit.Must(t, err)
+	}
+	for _, tc := range []struct {
+		step MirrorStep
+		want error
+	}{
+		{MirrorStep{Action: SetRoleReason, Epoch: 1, RoleReason: mirrorrole.Failover}, ErrConflict},
+		{MirrorStep{Action: BeginPromotion, Epoch: 1, Force: true, RoleReason: mirrorrole.Drill}, nil},
+		{MirrorStep{Action: AbortSwitch, Epoch: 2}, ErrConflict},
+		{MirrorStep{Action: FinishPromotion, Epoch: 2}, nil},
+		{MirrorStep{Action: SetRoleReason, Epoch: 3}, ErrConflict},
+		{MirrorStep{Action: SetRoleReason, Epoch: 3, RoleReason: mirrorrole.Failover}, nil},
+		{MirrorStep{Action: SetRoleReason, Epoch: 3, RoleReason: mirrorrole.Drill}, ErrConflict},
+	} {
+		if _, err := c.Update(name("s"), Change{Mirror: &tc.step}); !errors.Is(err, tc.want) {
+			t.Fatalf("step %+v: got %v, want %v", tc.step, err, tc.want)
+		}
+	}
+	_, err := c.Delete(name("s"), []uint64{7})
+	testkit.Must(t, err)
+	goldenFile(t, "testdata/catalog-v10-reasons.json", cfg, c)
+	if _, _, err := c.CreateFrom(create); !errors.Is(err, ErrSuperseded) {
+		t.Fatalf("copy the former source: got %v, want %v", err, ErrSuperseded)
+	}
+	create.Standby.Resync = true
+	_, _, err = c.CreateFrom(create)
+	testkit.Must(t, err)
+}

@@ -1,0 +1,5 @@
+// Package mirrorrole names the reasons for which a mirrored stream has its role. The catalog stores the names, and
+// package admin describes them.
+//
+// The package has no state.
+package mirrorrole
