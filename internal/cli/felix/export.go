@@ -13,10 +13,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
-	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/client"
 	"felix.dev/felix/internal/copy/offline"
-	"felix.dev/felix/internal/format/logpage"
 	"felix.dev/felix/internal/rules/shardplan"
 	"felix.dev/felix/internal/text/term"
 )
@@ -108,89 +105,17 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 	return nil
 }
 
-// exportedShard is the result of printing a shard.
-type exportedShard struct {
-	index   uint32
-	printed int
-	stored  shardplan.Range // the retained offsets from --from on; unset with --state
-	err     error
-}
-
-// printRecords merges the shards, and yields each when it is finished. Without the stream's history, append times decide.
+// printRecords prints shards of a data directory. Without the stream's history, append times decide their order.
 func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *offline.DataDir, shards []offline.Shard) iter.Seq[exportedShard] {
-	last := &shards[len(shards)-1]
-	layout, ranked := shardplan.Layout{}, true
-	if e := dir.Entry(last); e != nil {
-		layout = e.Layout()
-		ranked = layout.KeysSpanShards()
+	logs := make([]shardLog, len(shards))
+	for i := range shards {
+		logs[i] = shardLog{shards[i].Index, o.from, func(visit func(seglog.Record) error) (shardplan.Range, error) { return dir.Scan(&shards[i], visit) }}
 	}
-	merge := layout.NewMerge(last.Index + 1)
-	return func(yield func(exportedShard) bool) {
-		var finished exportedShard
-		scans := map[uint32]func() (struct{}, bool){} // each prints until the merge selects another shard
-		for i := range shards {
-			resume, stop := iter.Pull(func(pause func(struct{}) bool) {
-				finished = o.printShard(ctx, out, dir, &shards[i], func(offset uint64, a *wire.Attributes) error {
-					for ranked && !merge.Admit(merge.Ticket(offset, a)) {
-						if !pause(struct{}{}) {
-							return context.Canceled
-						}
-					}
-					return nil
-				})
-			})
-			defer stop()
-			scans[shards[i].Index] = resume
-		}
-		for shard, ok := merge.Next(); ok; shard, ok = merge.Next() {
-			if resume := scans[shard]; resume != nil {
-				if _, paused := resume(); paused {
-					continue
-				}
-				if !yield(finished) {
-					return
-				}
-			}
-			merge.Finish()
-		}
+	var layout *shardplan.Layout
+	if e := dir.Entry(&shards[len(shards)-1]); e != nil {
+		layout = new(e.Layout())
 	}
-}
-
-// printShard calls awaitTurn before it prints each record.
-func (o *exportOptions) printShard(ctx context.Context, out io.Writer, dir *offline.DataDir, s *offline.Shard,
-	awaitTurn func(offset uint64, a *wire.Attributes) error,
-) exportedShard {
-	printer, n := newPrinter(o.output.value), 0
-	var next, gap, skipped uint64
-	stored, err := dir.Scan(s, func(r seglog.Record) error {
-		events, err := logpage.Events(&r)
-		if err != nil {
-			return err
-		}
-		if n > 0 {
-			gap += r.Base - min(next, r.Base)
-		}
-		if next = r.Next(); r.Kind != seglog.KindEvents && r.Base >= o.from {
-			skipped += next - r.Base
-		}
-		attributes := events.Meta.Reader(r.TimeMicros)
-		for i, payload := range events.All() {
-			a := attributes.Next()
-			if offset := r.Base + uint64(i); offset >= o.from {
-				if err := awaitTurn(offset, &a); err != nil {
-					return err
-				}
-				e := client.Event{Offset: offset, HasOffset: true, Gap: gap, Skipped: skipped, Payload: payload, Metadata: client.NewMetadata(a)}
-				if err := printer.print(out, s.Index, e); err != nil {
-					return err
-				}
-				n, gap, skipped = n+1, 0, 0
-			}
-		}
-		return ctx.Err()
-	})
-	stored.Start = max(stored.Start, o.from)
-	return exportedShard{s.Index, n, stored, err}
+	return printLogs(ctx, out, o.output.value, layout, logs)
 }
 
 // selectShards returns the requested shards of exactly one incarnation.

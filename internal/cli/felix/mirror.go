@@ -30,7 +30,8 @@ The connection flags select the target cluster. Only the context file in --sourc
 need stream.manage and stream.subscribe, and the target's also stream.publish. STREAM is [[TENANT/]NAMESPACE/]NAME.`,
 		`  felix mirror run --source east.yaml
   felix mirror promote orders --source east.yaml`)
-	cmd.AddCommand(a.mirrorRunCommand(), a.mirrorStatusCommand(), a.mirrorPromoteCommand(), a.mirrorResyncCommand())
+	cmd.AddCommand(a.mirrorRunCommand(), a.mirrorStatusCommand(), a.mirrorPromoteCommand(), a.mirrorAbortCommand(), a.mirrorDrillCommand(),
+		a.mirrorExportCommand(), a.mirrorResyncCommand())
 	return cmd
 }
 

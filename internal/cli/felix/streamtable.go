@@ -100,7 +100,7 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	return shards.Write(w)
 }
 
-// mirrorRole returns the role of a stream that rejects writes, or "" for a writable stream.
+// mirrorRole returns the role of a mirrored stream, or "" if it is in production.
 func mirrorRole(m admin.Mirror) string {
 	switch {
 	case m.Promoting:
@@ -109,6 +109,8 @@ func mirrorRole(m admin.Mirror) string {
 		return "demoted"
 	case m.Standby:
 		return "standby"
+	case m.Reason == admin.RoleDrill:
+		return "drill"
 	}
 	return ""
 }
@@ -120,10 +122,18 @@ func describeMirrorRole(m admin.Mirror) string {
 		return "read-only until its promotion completes; if 'felix mirror promote' was interrupted, repeat it"
 	case m.Stopped != "":
 		return "read-only standby that has stopped copying: " + m.Stopped
+	case m.Demoted && m.Reason == admin.RoleFailover:
+		return "read-only; a failover has replaced it"
 	case m.Demoted:
 		return "read-only; demoted, and not yet following its successor, incarnation " + m.Peer
+	case m.Reason == admin.RoleIncomplete:
+		return "read-only standby that has not caught up with incarnation " + m.Peer
+	case m.Reason == admin.RoleSourceDeleted:
+		return "read-only standby of incarnation " + m.Peer + ", which its mirror no longer finds"
 	case m.Standby:
 		return "read-only standby of incarnation " + m.Peer
+	case m.Reason == admin.RoleDrill:
+		return "writable for a drill; 'felix mirror drill end' discards its records"
 	case m.Forced:
 		return "writable; promoted by force"
 	case m.Peer != "":

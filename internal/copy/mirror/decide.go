@@ -1,17 +1,22 @@
 package mirror
 
 import (
-	"errors"
-	"fmt"
-
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/internal/format/mirrorstatus"
 )
 
+// Advice quotes its commands. They run in the target's cluster, unless the words inOtherCluster follow the quote.
 const (
+	inOtherCluster = " in the other cluster"
+
 	resyncOrForce   = "; 'felix mirror resync' discards the standby, and 'felix mirror promote --force' makes it writable"
-	repeatPromotion = "no cluster accepts writes until the promotion ends; if it was interrupted, repeat 'felix mirror promote'"
+	repeatPromotion = "no cluster accepts writes until the promotion ends; if it was interrupted, repeat "
+	repeatAbort     = "no cluster accepts writes until the switch is aborted; if that was interrupted, repeat 'felix mirror abort'"
+	exportAndResync = "save its extra records with 'felix mirror export', and then discard them with 'felix mirror resync'"
+
+	incompleteReason = "the first copy is incomplete"
+	deletedReason    = "the source was deleted or recreated, or its token could not see it"
 )
 
 // pair is a stream in the source cluster and the stream with its name in the target cluster. Either can be nil.
@@ -28,6 +33,9 @@ func (p pair) isRelated() bool {
 		wasFencedBy(p.src, p.dst) || wasFencedBy(p.dst, p.src)
 }
 
+// reversed returns the pair as the mirror in the other direction sees it.
+func (p pair) reversed() pair { return pair{p.dst, p.src} }
+
 // settingsRolledBack reports whether the standby would ignore the source's settings as outdated.
 func (p pair) settingsRolledBack() bool {
 	return p.src.Version < p.dst.Version || p.src.Version == p.dst.Version && p.src.Version > 0 && !p.dst.HasSettingsOf(*p.src)
@@ -41,42 +49,108 @@ func logShards(st *admin.Stream) int {
 	return int(st.Spec.Shards)
 }
 
-// verdict is the state of a pair, and whether to copy the source to the target.
+// isDrill reports whether a stream is, or is about to be, writable for a drill.
+func isDrill(st *admin.Stream) bool { return st != nil && st.Mirror.Reason == admin.RoleDrill }
+
+// isPeer reports whether each of two existing streams names the other as its peer.
+func (p pair) isPeer() bool {
+	return p.src.Mirror.Peer == p.dst.Incarnation && p.dst.Mirror.Peer == p.src.Incarnation
+}
+
+// isSwitching reports whether the source was demoted for a planned switch that the target has not begun to accept.
+func (p pair) isSwitching() bool {
+	if p.src == nil || p.dst == nil {
+		return false
+	}
+	src, dst := p.src.Mirror, p.dst.Mirror
+	return p.isPeer() && src.Demoted && dst.Standby && !dst.Promoting && src.Turn == dst.Turn+1
+}
+
+// isAborting reports whether the target has given up a planned switch, and the source still rejects writes.
+func (p pair) isAborting() bool {
+	if p.src == nil || p.dst == nil {
+		return false
+	}
+	src, dst := p.src.Mirror, p.dst.Mirror
+	return p.isPeer() && dst.Reason == admin.RoleSwitchAborted && src.Reason == admin.RoleSwitch &&
+		(src.Demoted || src.Promoting) && dst.Turn == src.Turn+1
+}
+
+// staysBehind reports whether the source accepts writes and has no copy in the target.
+func (p pair) staysBehind() bool {
+	return p.src != nil && !p.src.Mirror.Standby && (p.dst == nil || !p.isRelated())
+}
+
+// verdict is what follows from the roles of a pair: the status, and what a running mirror does.
 type verdict struct {
 	state  mirrorstatus.State
 	reason string
-	copies bool
+	copies bool // whether to copy the source to the target
+	// fences is set if the source must become read-only, because a failover has made the target its successor.
+	fences bool
+	// orphaned is set if the target is a standby whose source is gone.
+	orphaned bool
 }
 
-func idle(state mirrorstatus.State, reason string) verdict { return verdict{state, reason, false} }
+func idle(state mirrorstatus.State, reason string) verdict {
+	return verdict{state: state, reason: reason}
+}
+
+func copying(state mirrorstatus.State, reason string) verdict {
+	return verdict{state: state, reason: reason, copies: true}
+}
 
 // decideAlone returns what the target's stream shows without its source.
 func decideAlone(dst *admin.Stream) verdict {
-	switch {
-	case dst == nil:
+	if dst == nil {
 		return idle(mirrorstatus.Pending, "the target has no such stream")
-	case dst.Mirror.Promoting:
-		return idle(mirrorstatus.Promoting, repeatPromotion)
-	case dst.Mirror.Stopped != "":
-		return idle(mirrorstatus.Stopped, dst.Mirror.Stopped+resyncOrForce)
-	case dst.Mirror.Standby:
+	}
+	switch role := dst.Mirror; {
+	case role.Promoting:
+		return idle(mirrorstatus.Promoting, repeatPromotion+promotionCommand(role))
+	case role.Stopped != "":
+		return idle(mirrorstatus.Stopped, role.Stopped+resyncOrForce)
+	case role.Reason == admin.RoleSourceDeleted:
+		return idle(mirrorstatus.Stopped, deletedReason+"; 'felix mirror promote --force' makes its old records writable again")
+	case role.Reason == admin.RoleIncomplete:
+		return idle(mirrorstatus.Standby, incompleteReason)
+	case role.Standby:
 		return idle(mirrorstatus.Standby, "")
+	case role.Reason == admin.RoleDrill:
+		return idle(mirrorstatus.Writable, "a drill is in progress, so production is not copied; 'felix mirror drill end' discards the drill's records")
 	}
 	return idle(mirrorstatus.Writable, "")
 }
 
-func decide(p pair) verdict {
-	switch alone := decideAlone(p.dst); alone.state {
-	case mirrorstatus.Pending:
-		return decideMissing(p.src)
-	case mirrorstatus.Writable:
-		return decideWritable(p)
-	case mirrorstatus.Standby:
-		return decideStandby(p)
-	default:
-		return alone
+// promotionCommand quotes the command that completes an interrupted promotion.
+func promotionCommand(role admin.Mirror) string {
+	switch {
+	case role.Reason == admin.RoleDrill:
+		return "'felix mirror drill start'"
+	case role.Forced:
+		return "'felix mirror promote --force'"
 	}
+	return "'felix mirror promote'"
 }
+
+// decide is the one place that interprets the roles of a pair, and the reasons for them.
+func decide(p pair) verdict {
+	switch {
+	case p.dst == nil:
+		return decideMissing(p.src)
+	case !p.dst.Mirror.Standby:
+		return decideWritable(p)
+	case p.dst.Mirror.Promoting:
+		return decideAlone(p.dst)
+	}
+	v := decideStandby(p)
+	if p.dst.Mirror.Stopped != "" && !v.orphaned && !isDrill(p.src) && !p.isAborting() {
+		return decideAlone(p.dst)
+	}
+	return v
+}
+
+const otherDrill = "the other cluster's stream is in a drill; 'felix mirror drill end'" + inOtherCluster + " discards the drill's records"
 
 func decideMissing(src *admin.Stream) verdict {
 	switch {
@@ -86,103 +160,93 @@ func decideMissing(src *admin.Stream) verdict {
 		return idle(mirrorstatus.Pending, "the restore of the source is incomplete")
 	case src.Mirror.Standby:
 		return idle(mirrorstatus.Pending, "the source is itself a standby")
+	case isDrill(src):
+		return idle(mirrorstatus.Pending, "the other cluster's stream is in a drill, and is not copied")
 	}
-	return verdict{mirrorstatus.Pending, "", true}
+	return copying(mirrorstatus.Pending, "")
 }
 
 func decideWritable(p pair) verdict {
+	stop := func(reason string) verdict { return idle(mirrorstatus.Stopped, reason) }
 	switch {
-	case p.src != nil && p.src.Mirror.Standby && wasFencedBy(p.src, p.dst):
-		return idle(mirrorstatus.Writable, "the former source is read-only and copies nothing; run 'felix mirror resync' in its cluster")
-	case p.src == nil, p.src.Mirror.Standby:
+	case isDrill(p.dst) && p.src == nil:
+		return stop("the source was deleted during a drill; delete this stream too, or keep it with 'felix mirror promote --force'")
+	case isDrill(p.dst):
+		return decideAlone(p.dst)
+	case p.src == nil:
 		return idle(mirrorstatus.Writable, "")
+	case isDrill(p.src):
+		return idle(mirrorstatus.Writable, otherDrill)
+	case p.src.Mirror.Standby && wasFencedBy(p.src, p.dst):
+		return idle(mirrorstatus.Writable, "the former source is read-only and copies nothing; 'felix mirror resync'"+inOtherCluster+" discards its extra records")
+	case p.src.Mirror.Standby:
+		return idle(mirrorstatus.Writable, "")
+	case p.failoverLeftStranger():
+		return stop("the source's stream accepts writes too, and is not the one that the failover replaced; 'felix mirror promote --force' with its name makes it read-only")
+	case p.reversed().failoverLeftStranger():
+		return stop("the other cluster's stream accepts writes too, after a failover; 'felix mirror promote --force'" + inOtherCluster + ", with its name, makes this stream read-only")
 	case !p.isRelated():
-		return idle(mirrorstatus.Stopped, "the target has an unrelated stream with this name; delete that stream to mirror the source")
+		return stop("the target has an unrelated stream with this name; delete that stream to mirror the source")
+	case p.failoverSupersedes():
+		return verdict{state: mirrorstatus.Writable, fences: true, reason: "the former source still accepts writes; a running mirror or 'felix mirror promote --force' makes it read-only"}
+	case p.reversed().failoverSupersedes():
+		return stop("both clusters accept writes after a failover; a running mirror or 'felix mirror promote --force'" + inOtherCluster + " makes this stream read-only")
 	case p.src.Mirror.Turn >= p.dst.Mirror.Turn:
-		return idle(mirrorstatus.Stopped, "both clusters accept writes after a forced promotion; 'felix mirror resync' replaces the target's stream")
+		return stop("both clusters accept writes after a forced promotion; if the other cluster is production, " + exportAndResync)
 	case p.dst.Mirror.Forced:
-		return idle(mirrorstatus.Writable, "the former source still accepts writes; repeat 'felix mirror promote --force' to make it read-only, or run 'felix mirror resync' in one cluster")
+		return idle(mirrorstatus.Writable, "the former source still accepts writes; if this cluster is production, repeat 'felix mirror promote --force' to make the source read-only")
 	}
 	return idle(mirrorstatus.Writable, "") // the source was listed before its demotion
 }
 
+// decideStandby ignores Mirror.Stopped.
 func decideStandby(p pair) verdict {
+	fenced := p.dst.Mirror.Reason == admin.RoleFailover && logShards(p.dst) > 0
 	if p.src == nil {
-		return idle(mirrorstatus.Stopped, "the source was deleted, or its token cannot see it; check --source first, then delete the standby or make it writable with 'felix mirror promote --force'")
+		reason := "the source was deleted, or its token cannot see it; check --source first, then delete the standby or make it writable with 'felix mirror promote --force'"
+		return verdict{state: mirrorstatus.Stopped, reason: reason, orphaned: !fenced}
 	}
 	stop := func(cause string) verdict { return idle(mirrorstatus.Stopped, cause+resyncOrForce) }
 	switch src, dst := p.src.Mirror, p.dst.Mirror; {
+	case isDrill(p.src):
+		return idle(mirrorstatus.Stopped, "the other cluster's stream is in a drill, and no production stream accepts writes; 'felix mirror promote --force' makes this one writable")
 	case wasFencedBy(p.dst, p.src):
-		return stop(fencedReason)
+		return idle(mirrorstatus.Stopped, fencedReason+"; "+exportAndResync)
 	case dst.Peer != p.src.Incarnation && p.src.Restore.Source != "":
 		return stop("the source was restored from a backup")
 	case dst.Peer != p.src.Incarnation:
-		return stop("the source was recreated, or the standby follows another cluster")
+		v := stop("the source was recreated, or the standby follows another cluster")
+		v.orphaned = !fenced && !p.isRelated()
+		return v
 	case !src.Standby && src.Turn == dst.Turn && p.settingsRolledBack():
 		// The listing may only be stale, so the records decide whether copying stops.
-		return verdict{mirrorstatus.Retrying, "the source's settings are older than the standby's, as after a rollback" + resyncOrForce, true}
+		return copying(mirrorstatus.Retrying, "the source's settings are older than the standby's, as after a rollback"+resyncOrForce)
+	case !src.Standby && src.Turn == dst.Turn && dst.Reason == admin.RoleIncomplete:
+		return copying(mirrorstatus.Copying, incompleteReason)
 	case !src.Standby && src.Turn == dst.Turn:
-		return verdict{mirrorstatus.Copying, "", true}
+		return copying(mirrorstatus.Copying, "")
 	case !src.Standby:
 		return stop("the source was promoted or rolled back without this standby")
 	case src.Peer != p.dst.Incarnation:
 		return stop("the source has become the standby of another stream")
-	case src.Demoted && src.Turn == dst.Turn+1:
-		return verdict{mirrorstatus.Promoting, repeatPromotion, true}
-	case src.Promoting, dst.Demoted && dst.Turn == src.Turn+1:
-		return idle(mirrorstatus.Retrying, repeatPromotion+" in the source's cluster")
+	case p.isSwitching():
+		return copying(mirrorstatus.Promoting, repeatPromotion+"'felix mirror promote'"+abortAdvice(src, ""))
+	case p.isAborting():
+		return idle(mirrorstatus.Retrying, repeatAbort)
+	case p.reversed().isAborting():
+		return idle(mirrorstatus.Retrying, repeatAbort+inOtherCluster)
+	case src.Promoting:
+		return idle(mirrorstatus.Retrying, repeatPromotion+promotionCommand(src)+inOtherCluster)
+	case p.reversed().isSwitching():
+		return idle(mirrorstatus.Retrying, repeatPromotion+"'felix mirror promote'"+inOtherCluster+abortAdvice(dst, inOtherCluster))
 	}
 	return idle(mirrorstatus.Retrying, "both streams are standbys; make one writable with 'felix mirror promote --force'")
 }
 
-// stopError is a conflict between two logs that no retry can resolve.
-type stopError struct {
-	reason    string
-	overtaken bool
-}
-
-func (e stopError) Error() string { return e.reason }
-
-const errLayout = transientError("shards are being added to the source")
-
-// checkPage returns an error unless a page can continue a standby's shard that ends at end.
-func checkPage(page *admin.LogPage, end uint64, dst *admin.Stream) error {
-	switch {
-	case page.Shards == 0: // the page may be unsynced, or from a deposed leader
-		return errors.New("the response lacks the Felix-Shards header; check the source shard for a disk failure, upgrade all brokers of the source, and check that no proxy removes it")
-	case page.NextOffset < end:
-		return stopError{reason: fmt.Sprintf("the source has diverged: it lost records and ends at offset %d, but the standby ends at %d", page.NextOffset, end)}
-	case page.OldestOffset > end:
-		return stopError{overtaken: true, reason: fmt.Sprintf("retention or a trim has overtaken the standby: the source removed offsets %d to %d before they were copied", end, page.OldestOffset-1)}
-	case page.Shards > dst.Spec.Shards, page.SealedEpoch > dst.EndedEpochs:
-		return errLayout
+// abortAdvice returns "" if the demoted stream's release or format version cannot abort a switch.
+func abortAdvice(demoted admin.Mirror, where string) string {
+	if demoted.Reason != admin.RoleSwitch {
+		return ""
 	}
-	return nil
-}
-
-// rejectedHistory returns the broker's explanation if err means that the source's records do not continue the standby's.
-func rejectedHistory(err error) (reason string, ok bool) {
-	e, ok := errors.AsType[*admin.Error](err)
-	switch {
-	case !ok || e.Detail == nil:
-	case e.Detail.Reason == admin.ReasonDiverged:
-		return "the source has diverged: " + e.Message, true
-	case e.Detail.Reason == admin.ReasonOvertaken:
-		return "compaction has overtaken the standby: " + e.Message, true
-	}
-	return "", false
-}
-
-// checkResync returns an error unless the target's stream may be replaced with a new standby.
-func checkResync(p pair) error {
-	if v := decideMissing(p.src); !v.copies {
-		return errors.New(v.reason)
-	}
-	if p.dst != nil && !p.dst.Mirror.Standby && !p.isRelated() {
-		return errors.New(decideWritable(p).reason)
-	}
-	if p.dst != nil && p.dst.Spec.Durability == string(catalog.Postgres) {
-		return errors.New("a Postgres stream cannot be recreated at its first offset; after a forced promotion, repeat 'felix mirror promote --force', and the former source becomes a standby")
-	}
-	return nil
+	return ", or undo it with 'felix mirror abort'" + where
 }

@@ -21,6 +21,19 @@ func fenceID(promoted *admin.Stream) string {
 
 func wasFencedBy(st, promoted *admin.Stream) bool { return st.Mirror.Peer == fenceID(promoted) }
 
+// failoverSupersedes reports whether, of two writable and related streams, the target is known to be production. If
+// both were promoted by force from one history, their turns do not show which promotion came last.
+func (p pair) failoverSupersedes() bool {
+	src, dst := p.src.Mirror, p.dst.Mirror
+	return dst.Reason == admin.RoleFailover && src.Turn < dst.Turn && (!src.Forced || !p.isPeer())
+}
+
+// failoverLeftStranger reports whether the source accepts writes beside the result of a failover, but is another stream
+// than the failover replaced. It was recreated or restored, or --source is wrong, so only a user can decide to fence it.
+func (p pair) failoverLeftStranger() bool {
+	return p.src != nil && p.dst != nil && !p.src.Mirror.Standby && !p.dst.Mirror.Standby && p.dst.Mirror.Reason == admin.RoleFailover && !p.isRelated()
+}
+
 // needsFence reports whether the source accepts writes although a forced promotion of the target, past or planned,
 // supersedes it.
 func (p pair) needsFence() bool {
@@ -34,7 +47,7 @@ func (p pair) needsFence() bool {
 // fenceRequest returns the demotion of the source. Without a log that could have diverged, the source follows the target.
 func (p pair) fenceRequest() admin.DemoteRequest {
 	req := admin.DemoteRequest{Incarnation: p.src.Incarnation, Epoch: p.src.Mirror.Epoch, Successor: fenceID(p.dst), Force: true}
-	if logShards(p.dst) == 0 {
+	if logShards(p.dst) == 0 && p.isRelated() {
 		req.Successor = p.dst.Incarnation
 	}
 	return req
@@ -53,9 +66,13 @@ func (m *Mirror) Unfenced(ctx context.Context) []admin.Name {
 	return slices.DeleteFunc(names, func(n admin.Name) bool { return c.source.streams != nil && !c.pair(n).needsFence() })
 }
 
-// Fence makes the source of a stream that was promoted by force read-only, and discards nothing. Run never calls it,
-// because it cannot tell a failover from a drill.
+// Fence makes the source of a stream that was promoted by force read-only, and discards nothing.
 func (m *Mirror) Fence(ctx context.Context, name admin.Name) error {
+	return m.fence(ctx, name, func(p pair) bool { return p.needsFence() || p.failoverLeftStranger() })
+}
+
+// fence demotes a writable source if superseded confirms that for new descriptions of both streams.
+func (m *Mirror) fence(ctx context.Context, name admin.Name, superseded func(pair) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return retry(ctx, func(ctx context.Context) error {
@@ -65,7 +82,7 @@ func (m *Mirror) Fence(ctx context.Context, name admin.Name) error {
 			return cmp.Or(err, errChanged)
 		case p.src.Mirror.Standby && !wasFencedBy(p.src, p.dst):
 			return nil
-		case p.dst.Mirror.Standby, !p.src.Mirror.Standby && !p.needsFence():
+		case p.dst.Mirror.Standby, !p.src.Mirror.Standby && !superseded(p):
 			return conflict("no forced promotion of the target supersedes the source")
 		}
 		_, err = m.Source.DemoteStream(ctx, name, p.fenceRequest())

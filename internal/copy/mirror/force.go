@@ -50,19 +50,24 @@ func (m *Mirror) PreviewForce(ctx context.Context, names ...admin.Name) ([]Plan,
 			return nil, wrap("promote "+name.String(), err)
 		}
 		p := pair{source.streams[name], dst}
+		if source.streams != nil && decide(p).orphaned {
+			dst.Mirror.Reason = admin.RoleSourceDeleted // as a running mirror stores it
+		}
 		plans[i].Delayed = unavailableShard(dst, "target") != ""
 		plans[i].Apply = func(ctx context.Context) error { return wrap("promote "+name.String(), m.force(ctx, p)) }
 		if dst.Mirror.Standby {
 			newest, _ := m.newestRecord(ctx, dst) // the time is only informative
 			plans[i].Effects = forceEffects(p, newest, time.Now(), m.lacksKeys(ctx, dst))
+		} else if isDrill(dst) && !m.KeepSource {
+			plans[i].Effects = []string{"its drill becomes a failover: it keeps the drill's records, and lacks all that production has stored since the drill began"}
 		}
-		switch plans[i].Fence = p.needsFence() && !m.KeepSource; {
+		switch plans[i].Fence = (p.needsFence() || p.failoverLeftStranger()) && !m.KeepSource; {
 		case plans[i].Fence:
-			plans[i].Effects = append(plans[i].Effects, "the source becomes read-only and retains its records; for a drill, use --keep-source")
+			plans[i].Effects = append(plans[i].Effects, "the source becomes read-only and retains its records; for a drill, use 'felix mirror drill start'")
 		case m.KeepSource && dst.Mirror.Standby, p.src != nil && !p.src.Mirror.Standby && dst.Mirror.Standby:
 			plans[i].Effects = append(plans[i].Effects, "the source is not made read-only")
 		case source.streams == nil && !m.KeepSource:
-			adminretry.Noticef(ctx, "the source of %s was not reached and may accept writes; once it responds, repeat the command to make it read-only", name)
+			adminretry.Noticef(ctx, "the source of %s was not reached and may accept writes; once it responds, repeat the command unless the status shows that a running mirror has made it read-only", name)
 		}
 	}
 	return plans, nil
@@ -93,24 +98,41 @@ func (m *Mirror) lacksKeys(ctx context.Context, dst *admin.Stream) bool {
 }
 
 func (m *Mirror) force(ctx context.Context, p pair) error {
-	req := admin.PromoteRequest{Force: true}
+	reason := admin.RoleFailover
+	if m.KeepSource {
+		reason = admin.RoleDrill
+	}
+	err := m.forceAs(ctx, p, reason)
+	if lacksReasons(err) {
+		adminretry.Noticef(ctx, "the target cannot store why %s was promoted until format version 9 is finalized, so no mirror will make its source read-only", p.dst.Spec.Name)
+		return m.forceAs(ctx, p, "")
+	}
+	return err
+}
+
+// forceAs promotes by force, and stores the reason unless it is empty.
+func (m *Mirror) forceAs(ctx context.Context, p pair, reason string) error {
+	req := admin.PromoteRequest{Force: true, RoleReason: reason}
 	for i := range logShards(p.src) {
 		shard, _ := shardOf(p.src, i)
 		req.HighestOffset = max(req.HighestOffset, shard.NextOffset)
 	}
 	return retry(ctx, func(ctx context.Context) error {
-		switch dst, err := describe(ctx, m.Target, p.dst.Spec.Name); {
+		dst, err := describe(ctx, m.Target, p.dst.Spec.Name)
+		switch {
 		case err != nil:
-			return err
 		case dst == nil || dst.Incarnation != p.dst.Incarnation:
-			return errChanged
+			err = errChanged
 		case !dst.Mirror.Standby && dst.Mirror.Epoch >= p.dst.Mirror.Epoch:
-			return nil
 		case dst.Mirror.Turn != p.dst.Mirror.Turn:
-			return errChanged
+			err = errChanged
 		default:
-			return m.open(ctx, dst, req)
+			dst, err = m.open(ctx, dst, req)
 		}
+		if err == nil && isDrill(dst) && reason == admin.RoleFailover {
+			return m.updateRole(ctx, dst, admin.StandbyUpdate{RoleReason: &reason})
+		}
+		return err
 	})
 }
 
@@ -129,6 +151,16 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 	}
 	if !newest.IsZero() {
 		add("its copy of the log ends at %s, %s ago", newest.UTC().Format(time.RFC3339), max(now.Sub(newest), 0).Round(time.Second))
+	}
+	if p.dst.Mirror.Reason == admin.RoleIncomplete {
+		add("%s, so it can lack old records as well as recent ones", incompleteReason)
+	}
+	orphaned := p.dst.Mirror.Reason == admin.RoleSourceDeleted && !reachable
+	if orphaned {
+		add("%s, so the promotion brings deleted records back; to avoid that, delete the standby first", deletedReason)
+	}
+	if age := time.Duration(p.dst.Spec.Retention.MaxAge); age > 0 && logShards(p.dst) > 0 && (orphaned || p.dst.Mirror.Stopped != "" || !newest.IsZero() && now.Sub(newest) > age) {
+		add("retention resumes at once and removes the records that are older than %s; to keep them, back the standby up first", age)
 	}
 	if lacksKeys {
 		add("its copy of the compacted log is incomplete, so keys can be missing entirely")

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/format/mirrorstatus"
 )
 
@@ -15,6 +16,7 @@ var (
 	lagSecondsDesc = prometheus.NewDesc("felix_mirror_lag_seconds", "Time since the standby was last known to be complete.", []string{"stream"}, nil)
 	stoppedDesc    = prometheus.NewDesc("felix_mirror_stopped", "1 if copying cannot continue without a user's decision.", []string{"stream"}, nil)
 	retryingDesc   = prometheus.NewDesc("felix_mirror_retrying", "1 if copying is failing or a promotion is incomplete.", []string{"stream"}, nil)
+	drillDesc      = prometheus.NewDesc("felix_mirror_drill", "1 if the stream is writable for a drill, and protects nothing.", []string{"stream"}, nil)
 	sourceUpDesc   = prometheus.NewDesc("felix_mirror_source_up", "1 if the last listing of the source succeeded.", nil, nil)
 )
 
@@ -37,7 +39,7 @@ type collector func() mirrorstatus.Report
 
 // Describe implements prometheus.Collector.
 func (collector) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{lagRecordsDesc, lagSecondsDesc, stoppedDesc, retryingDesc, sourceUpDesc} {
+	for _, desc := range []*prometheus.Desc{lagRecordsDesc, lagSecondsDesc, stoppedDesc, retryingDesc, drillDesc, sourceUpDesc} {
 		out <- desc
 	}
 }
@@ -56,6 +58,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		gauge(lagRecordsDesc, float64(s.LagRecords), s.Name)
 		gauge(lagSecondsDesc, s.LagSeconds, s.Name)
 		gauge(stoppedDesc, one[s.State == mirrorstatus.Stopped], s.Name)
+		gauge(drillDesc, one[s.RoleReason == admin.RoleDrill], s.Name)
 		gauge(retryingDesc, one[s.State == mirrorstatus.Retrying || s.State == mirrorstatus.Promoting], s.Name)
 	}
 }

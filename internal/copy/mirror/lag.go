@@ -89,6 +89,9 @@ func (c catalogs) status(name admin.Name) mirrorstatus.Stream {
 		v = decideAlone(p.dst)
 	}
 	s := mirrorstatus.Stream{Name: name.String(), State: v.state, Reason: v.reason}
+	if p.dst != nil {
+		s.RoleReason = p.dst.Mirror.Reason
+	}
 	if !p.hasSeparateLogs() && c.target.streams != nil {
 		s.LagRecords = p.lagRecords()
 	}
@@ -131,7 +134,7 @@ func (c catalogs) report(names []admin.Name) mirrorstatus.Report {
 // unprotected describes the source's data that is not copied, or returns "".
 func (p pair) unprotected(selected bool) string {
 	switch spec := &p.src.Spec; {
-	case p.src.Mirror.Standby:
+	case p.src.Mirror.Standby, isDrill(p.src):
 	case spec.IsCache():
 		return "caches and counters are not mirrored; back them up"
 	case !selected && (p.dst == nil || !p.isRelated()):

@@ -13,12 +13,18 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/format/mirrorstatus"
+	"felix.dev/felix/internal/rules/oldbroker"
 )
 
 // listTimeout limits a request for stream descriptions.
 const listTimeout = 15 * time.Second
 
-var errSameCluster = errors.New("the source and the target are the same cluster; --source must name the other cluster")
+const reasonNotFinalized = "not_finalized"
+
+var (
+	errSameCluster          = errors.New("the source and the target are the same cluster; --source must name the other cluster")
+	errDeletedAfterFailover = errors.New("the stream was deleted here after a failover; delete it in the other cluster too, or bring its old records back with 'felix mirror resync'")
+)
 
 // Mirror connects a target cluster to its source. Its fields must not change while it is in use.
 type Mirror struct {
@@ -26,7 +32,7 @@ type Mirror struct {
 	Source, Target *admin.Client
 	// Streams defaults to all streams that the source's token can see.
 	Streams []admin.Name
-	// KeepSource makes PreviewForce plan no fence, as in a failover drill.
+	// KeepSource makes a forced promotion a drill, which leaves the source writable.
 	KeepSource bool
 	// Log, if set, receives changes of state.
 	Log *slog.Logger
@@ -105,9 +111,11 @@ func (c catalogs) names(selected []admin.Name) []admin.Name {
 			}
 		}
 	}
-	slices.SortFunc(names, func(a, b admin.Name) int { return strings.Compare(a.String(), b.String()) })
+	slices.SortFunc(names, compareNames)
 	return slices.DeleteFunc(slices.Compact(names), admin.Name.IsCache)
 }
+
+func compareNames(a, b admin.Name) int { return strings.Compare(a.String(), b.String()) }
 
 // describe returns a stream, or nil if the cluster lacks it.
 func describe(ctx context.Context, c *admin.Client, name admin.Name) (*admin.Stream, error) {
@@ -149,7 +157,7 @@ func (m *Mirror) copySettings(ctx context.Context, p pair) (pair, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if p.dst == nil {
-		return m.createStandby(ctx, p.src)
+		return m.createStandby(ctx, p.src, false)
 	}
 	update, needed, err := admin.NewStandbyUpdate(*p.dst, *p.src)
 	if err != nil || !needed {
@@ -162,26 +170,32 @@ func (m *Mirror) copySettings(ctx context.Context, p pair) (pair, error) {
 	return pair{p.src, &st}, nil
 }
 
-func (m *Mirror) createStandby(ctx context.Context, src *admin.Stream) (pair, error) {
-	req, err := m.standbyRequest(ctx, src)
+// createStandby copies a source that a failover has superseded only for a resync.
+func (m *Mirror) createStandby(ctx context.Context, src *admin.Stream, resync bool) (pair, error) {
+	req, err := m.standbyRequest(ctx, src, resync)
 	if err != nil {
 		return pair{src: src}, err
 	}
 	st, err := m.Target.CreateStandby(ctx, req)
-	if err != nil {
+	switch {
+	case hasReason(err, admin.ReasonSuperseded):
+		return pair{src: src}, errDeletedAfterFailover
+	case err != nil:
 		return pair{src: src}, fmt.Errorf("create the standby: %w", explainOldRelease(err))
 	}
 	return pair{src, &st}, nil
 }
 
 // standbyRequest also checks that the source's release and token permit copying.
-func (m *Mirror) standbyRequest(ctx context.Context, src *admin.Stream) (admin.StandbyRequest, error) {
+func (m *Mirror) standbyRequest(ctx context.Context, src *admin.Stream, resync bool) (admin.StandbyRequest, error) {
 	if logShards(src) > 0 {
 		if _, err := m.Source.ReadBounds(ctx, sourceRef(src, 0)); err != nil {
 			return admin.StandbyRequest{}, fmt.Errorf("read the source: %w", explainOldRelease(err))
 		}
 	}
-	return admin.NewStandbyRequest(*src)
+	req, err := admin.NewStandbyRequest(*src)
+	req.Incomplete, req.Resync = pair{src: src}.lagRecords() > 0, resync
+	return req, err
 }
 
 func explainOldRelease(err error) error {
@@ -196,3 +210,25 @@ func sourceRef(st *admin.Stream, shard int) admin.ShardRef {
 }
 
 func hasCode(err error, code admin.Code) bool { return errors.Is(err, &admin.Error{Code: code}) }
+
+func hasReason(err error, reason string) bool {
+	e, ok := errors.AsType[*admin.Error](err)
+	return ok && e.Detail != nil && e.Detail.Reason == reason
+}
+
+// reversed returns the mirror in the other direction.
+func (m *Mirror) reversed() *Mirror { return &Mirror{Source: m.Target, Target: m.Source, Log: m.Log} }
+
+// updateRole applies an update that changes no settings to the target's stream, unless its role has changed.
+func (m *Mirror) updateRole(ctx context.Context, dst *admin.Stream, update admin.StandbyUpdate) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	update.Incarnation, update.Epoch = dst.Incarnation, dst.Mirror.Epoch
+	_, err := m.Target.UpdateStandby(ctx, dst.Spec.Name, update)
+	return err
+}
+
+// lacksReasons reports whether err shows that a broker's release or format version cannot store the reason of a role.
+func lacksReasons(err error) bool {
+	return hasReason(err, reasonNotFinalized) || hasCode(err, admin.CodeInvalidRequest) && oldbroker.RejectsField(err.Error(), "role_reason")
+}

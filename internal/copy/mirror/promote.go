@@ -20,7 +20,20 @@ import (
 // shortRound is the duration of a round of copying after which little remains, so that writes pause only briefly.
 const shortRound = 3 * time.Second
 
-var errNoStandby = errors.New("the target has no standby with this name; 'felix mirror run' creates it")
+var (
+	errNoStandby   = errors.New("the target has no standby with this name; 'felix mirror run' creates it")
+	errInterrupted = errors.New("the source may already reject writes, so repeat the command, undo it with 'felix mirror abort', or use --force if a cluster is lost")
+)
+
+// stage is a point of a planned promotion. Each includes the earlier ones.
+type stage int
+
+const (
+	checked stage = iota // the standby has caught up, and nothing is known to prevent the switch
+	demoted              // the source rejects writes
+	copied               // the standby has all records
+	opened               // it also has all state, and accepts writes
+)
 
 // promotion is one planned promotion.
 type promotion struct {
@@ -30,6 +43,7 @@ type promotion struct {
 	limits     *limits
 	progressed atomic.Bool // whether records were copied since the retries began
 	demoted    bool        // whether the source may reject writes
+	reached    stage
 }
 
 // PreviewPromote returns a plan for each standby, which calls Promote.
@@ -59,35 +73,42 @@ func uncopiedRecords(dst *admin.Stream) string {
 // Prepare runs the checks of Promote and copies the backlog. It changes roles only to complete an interrupted
 // promotion, because that stream accepts writes in neither cluster.
 func (m *Mirror) Prepare(ctx context.Context, name admin.Name) error {
-	return m.promote(ctx, name, false)
+	w := &promotion{Mirror: m, name: name, limits: newLimits()}
+	if err := w.advance(ctx, checked); err != nil || !w.demoted {
+		return err
+	}
+	return w.advance(ctx, opened)
 }
 
 // Promote demotes the source, copies its remaining records and state, and makes the standby writable. It needs no
 // running mirror. Repeating it completes an interrupted promotion.
 func (m *Mirror) Promote(ctx context.Context, name admin.Name) error {
-	return m.promote(ctx, name, true)
+	return (&promotion{Mirror: m, name: name, limits: newLimits()}).advance(ctx, opened)
 }
 
-func (m *Mirror) promote(ctx context.Context, name admin.Name, switchRoles bool) error {
-	w := &promotion{Mirror: m, name: name, limits: newLimits()}
+// advance continues the promotion from wherever the clusters show it to be.
+func (w *promotion) advance(ctx context.Context, goal stage) error {
 	// A promotion that has begun in the target needs no source. Otherwise a lost source is reported without retries.
-	dst, err := describe(ctx, m.Target, name)
-	if err == nil && (dst == nil || !dst.Mirror.Promoting) {
-		if _, err = describe(ctx, m.Source, name); adminretry.IsTransient(err) {
+	dst, err := describe(ctx, w.Target, w.name)
+	if err == nil && !w.demoted && (dst == nil || !dst.Mirror.Promoting) {
+		if _, err = describe(ctx, w.Source, w.name); adminretry.IsTransient(err) {
 			err = fmt.Errorf("%w; if the source is lost, use --force", err)
 		}
 		err = wrap("source", err)
 	}
-	for again := err == nil; again; {
-		err = retry(ctx, func(ctx context.Context) error { return w.attempt(ctx, switchRoles) })
+	for again := err == nil || w.demoted; again; {
+		err = retry(ctx, func(ctx context.Context) error { return w.attempt(ctx, goal) })
 		again = w.progressed.Swap(false) && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
 	}
-	if err != nil && w.demoted {
-		err = fmt.Errorf("%w; the source may already reject writes, so repeat the command, or use --force in one cluster", err)
-	} else if err != nil && switchRoles {
+	switch {
+	case err == nil:
+		w.reached = goal
+	case w.demoted:
+		err = fmt.Errorf("%w; %w", err, errInterrupted)
+	case goal > checked:
 		err = fmt.Errorf("%w; this attempt did not demote the source", err)
 	}
-	return wrap("promote "+name.String(), err)
+	return wrap("promote "+w.name.String(), err)
 }
 
 // maxConflicts limits the retries after conflicts, which a stale description or a concurrent command can cause.
@@ -114,14 +135,16 @@ func conflict(reason string) error {
 	return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: reason}
 }
 
-func (w *promotion) attempt(ctx context.Context, switchRoles bool) error {
+func (w *promotion) attempt(ctx context.Context, goal stage) error {
 	dst, err := describe(ctx, w.Target, w.name)
 	switch {
 	case err != nil:
 		return wrap("target", err)
 	case dst != nil && dst.Mirror.Promoting:
-		w.demoted = true
-		return w.open(ctx, dst, admin.PromoteRequest{})
+		if w.demoted = true; goal == opened {
+			_, err = w.open(ctx, dst, admin.PromoteRequest{})
+		}
+		return err
 	}
 	p, err := w.pairWith(ctx, w.name, dst)
 	if err != nil {
@@ -135,10 +158,10 @@ func (w *promotion) attempt(ctx context.Context, switchRoles bool) error {
 	} else if p, err = w.catchUp(ctx, p); err != nil {
 		return err
 	}
-	if !switchRoles && !w.demoted {
+	if goal == checked {
 		return nil
 	}
-	return w.switchRoles(ctx, p)
+	return w.switchRoles(ctx, p, goal)
 }
 
 // checkPromotion returns an error unless a planned promotion can proceed or is done.
@@ -171,7 +194,7 @@ func (w *promotion) catchUp(ctx context.Context, p pair) (pair, error) {
 	for last := adminretry.Timeout; ; {
 		began := time.Now()
 		var err error
-		if p, err = w.copyAll(ctx, p, nil); err != nil {
+		if p, err = w.copyAll(ctx, p, nil, checked); err != nil {
 			return p, err
 		}
 		took := time.Since(began)
@@ -182,7 +205,7 @@ func (w *promotion) catchUp(ctx context.Context, p pair) (pair, error) {
 	}
 }
 
-func (w *promotion) switchRoles(ctx context.Context, p pair) error {
+func (w *promotion) switchRoles(ctx context.Context, p pair, goal stage) error {
 	d, err := w.Source.DemoteStream(ctx, w.name, admin.DemoteRequest{Incarnation: p.src.Incarnation, Epoch: p.src.Mirror.Epoch, Successor: p.dst.Incarnation})
 	if e, ok := errors.AsType[*admin.Error](err); !ok || e.Retry != admin.RetryFatal || e.Code == admin.CodeStorage {
 		w.demoted = true
@@ -194,14 +217,18 @@ func (w *promotion) switchRoles(ctx context.Context, p pair) error {
 	if len(d.NextOffsets) != logShards(p.src) {
 		return fmt.Errorf("demote the source: got %d offsets for %d shards", len(d.NextOffsets), logShards(p.src))
 	}
-	if p, err = w.copyAll(ctx, p, d.NextOffsets); err != nil {
+	if goal == demoted {
+		return nil
+	}
+	if p, err = w.copyAll(ctx, p, d.NextOffsets, goal); err != nil || goal == copied {
 		return err
 	}
-	return w.open(ctx, p.dst, admin.PromoteRequest{NextOffsets: d.NextOffsets})
+	_, err = w.open(ctx, p.dst, admin.PromoteRequest{NextOffsets: d.NextOffsets})
+	return err
 }
 
-// copyAll copies the settings, records and groups. Given the final offsets of a demoted source, it copies all state.
-func (w *promotion) copyAll(ctx context.Context, p pair, final []uint64) (pair, error) {
+// copyAll copies the settings, the records up to the final offsets of a demoted source, and the state that goal needs.
+func (w *promotion) copyAll(ctx context.Context, p pair, final []uint64, goal stage) (pair, error) {
 	p, err := w.copySettings(ctx, p)
 	if err != nil {
 		return p, err
@@ -215,23 +242,23 @@ func (w *promotion) copyAll(ctx context.Context, p pair, final []uint64) (pair, 
 	g.SetLimit(maxImports)
 	for i := range logShards(p.dst) {
 		g.Go(func() error {
-			return wrap(fmt.Sprint("shard ", i), w.copyShard(ctx, w.newShardCopy(w.limits, &latest, i), final))
+			return wrap(fmt.Sprint("shard ", i), w.copyShard(ctx, w.newShardCopy(w.limits, &latest, i), final, goal))
 		})
 	}
 	return p, g.Wait()
 }
 
-func (w *promotion) copyShard(ctx context.Context, c *shardCopy, final []uint64) error {
-	var goal uint64
+func (w *promotion) copyShard(ctx context.Context, c *shardCopy, final []uint64, goal stage) error {
+	var end uint64
 	if len(final) > 0 {
-		goal = final[c.src.Shard]
+		end = final[c.src.Shard]
 	}
 	err := c.transfer(ctx, func(ctx context.Context, previous *page) (*page, error) {
-		switch goal = cmp.Or(goal, previous.NextOffset); {
-		case previous.end >= goal:
+		switch end = cmp.Or(end, previous.NextOffset); {
+		case previous.end >= end:
 			return nil, errCaughtUp
 		case previous.isLast():
-			return nil, transientError(fmt.Sprint("the source's log ends below its final offset ", goal))
+			return nil, transientError(fmt.Sprint("the source's log ends below its final offset ", end))
 		}
 		return c.readAfter(ctx, previous, 0)
 	}, func(p *page) {
@@ -242,13 +269,13 @@ func (w *promotion) copyShard(ctx context.Context, c *shardCopy, final []uint64)
 	if err == nil {
 		err = c.copyBounds(ctx)
 	}
-	switch {
-	case err != nil:
+	if err != nil || goal == copied {
 		return err
-	case len(final) == 0:
-		return c.copyGroups(ctx)
 	}
 	return withSlot(ctx, w.limits.chores, func(ctx context.Context) error {
+		if goal == checked {
+			return c.checkStateAccess(ctx)
+		}
 		// The standby cannot learn the producers of compacted or expired records from its log.
 		if err := copyState(ctx, w.Source, w.Target, c.src, c.dst, admin.ScopeProducers); err != nil {
 			return err
@@ -257,12 +284,22 @@ func (w *promotion) copyShard(ctx context.Context, c *shardCopy, final []uint64)
 	})
 }
 
-// open makes a standby writable.
-func (m *Mirror) open(ctx context.Context, dst *admin.Stream, req admin.PromoteRequest) error {
+// checkStateAccess checks that both clusters permit a copy of the groups. It stores nothing, because the positions could
+// be ahead of the records of other streams.
+func (c *shardCopy) checkStateAccess(ctx context.Context) error {
+	progress, err := c.Target.ImportStandbyState(ctx, c.dst, admin.ScopePositions, nil)
+	if err == nil {
+		_, err = c.Source.ReadStandbyState(ctx, c.src, progress.Cursor)
+	}
+	return wrap("check the consumer groups", err)
+}
+
+// open makes a standby writable, and returns its new description.
+func (m *Mirror) open(ctx context.Context, dst *admin.Stream, req admin.PromoteRequest) (*admin.Stream, error) {
 	req.Incarnation, req.Epoch = dst.Incarnation, dst.Mirror.Epoch
 	st, err := m.Target.PromoteStream(ctx, dst.Spec.Name, req)
 	if err == nil && st.Mirror.Forced && !req.Force {
-		return errors.New("the stream accepts writes, but its promotion was forced and may have lost records")
+		err = errors.New("the stream accepts writes, but its promotion was forced and may have lost records")
 	}
-	return err
+	return &st, err
 }

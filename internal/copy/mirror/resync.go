@@ -2,9 +2,11 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -15,6 +17,23 @@ func (m *Mirror) Resync(ctx context.Context, name admin.Name) error {
 		return err
 	}
 	return plan.Apply(ctx)
+}
+
+// checkResync returns an error unless the target's stream may be replaced with a new standby.
+func checkResync(p pair) error {
+	if p.dst != nil && isDrill(p.src) {
+		return errors.New("it would replace production with the records of a drill; " + otherDrill)
+	}
+	if v := decideMissing(p.src); !v.copies {
+		return errors.New(v.reason)
+	}
+	if p.dst != nil && !p.dst.Mirror.Standby && !p.isRelated() && !isDrill(p.dst) {
+		return errors.New(decideWritable(p).reason)
+	}
+	if p.dst != nil && p.dst.Spec.Durability == string(catalog.Postgres) {
+		return errors.New("a Postgres stream cannot be recreated at its first offset; after a forced promotion, repeat 'felix mirror promote --force', and the former source becomes a standby")
+	}
+	return nil
 }
 
 // PreviewResync returns a plan that replaces the target's stream with an empty standby, which Run then fills.
@@ -48,14 +67,14 @@ func (m *Mirror) replace(ctx context.Context, name admin.Name, previewed pair) e
 			return nil
 		}
 		return errChanged
-	case p.dst.Mirror.Epoch != previewed.dst.Mirror.Epoch:
+	case p.dst.Mirror.Epoch != previewed.dst.Mirror.Epoch, isDrill(p.dst) != isDrill(previewed.dst):
 		return errChanged
 	default:
 		if err := m.discard(ctx, p); err != nil {
 			return err
 		}
 	}
-	_, err = m.createStandby(ctx, p.src)
+	_, err = m.createStandby(ctx, p.src, true)
 	return err
 }
 
@@ -64,7 +83,7 @@ func (m *Mirror) discard(ctx context.Context, p pair) error {
 	if problem := unavailableShard(p.src, "source"); problem != "" {
 		return conflict(problem)
 	}
-	req, err := m.standbyRequest(ctx, p.src)
+	req, err := m.standbyRequest(ctx, p.src, true)
 	if err != nil {
 		return err
 	}
@@ -84,11 +103,17 @@ func resyncEffects(p pair) []string {
 		return nil
 	}
 	effects := []string{fmt.Sprintf("the target's stream is deleted with its consumer groups and %s; the source has %s", contents(p.dst), contents(p.src))}
-	if !p.dst.Mirror.Standby {
+	switch role := p.dst.Mirror; {
+	case !p.isRelated():
+		effects = append(effects, "the source is another stream than the one that was copied, so the target's records exist nowhere else")
+	case isDrill(p.dst):
+		return append(effects, "the records that were written during the drill are lost")
+	case !role.Standby:
 		effects = append(effects, "the target's stream accepts writes, so it can have records that exist nowhere else")
-	}
-	if p.dst.Mirror.Standby && wasFencedBy(p.dst, p.src) {
+	case wasFencedBy(p.dst, p.src):
 		effects = append(effects, fencedReason)
+	case !decide(p).copies || role.Demoted:
+		effects = append(effects, "the source may have lost records that the target has, which then exist nowhere else")
 	}
 	if p.isRelated() && p.dst.Mirror.Turn > p.src.Mirror.Turn {
 		effects = append(effects, "the target was promoted more recently than the source; check that you have not swapped the clusters")

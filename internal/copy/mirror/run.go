@@ -46,6 +46,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	if m.Started != nil {
 		m.Started(r.report)
 	}
+	wg.Go(func() { r.keepRoles(ctx) })
 	for logged := (mirrorstatus.Report{}); ctx.Err() == nil; {
 		c, err := m.list(ctx, r.view.Load().catalogs)
 		if err != nil || ctx.Err() != nil {

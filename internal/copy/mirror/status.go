@@ -116,14 +116,11 @@ func (m *Mirror) Standbys(ctx context.Context) ([]admin.Name, error) {
 
 // CheckSwitched returns an error if a stream still accepts writes in the source after all standbys were promoted.
 func (m *Mirror) CheckSwitched(ctx context.Context) error {
-	c, err := m.list(ctx, catalogs{})
-	if err := cmp.Or(err, wrap("source", c.source.err), wrap("target", c.target.err)); err != nil {
+	c, err := m.listBoth(ctx)
+	if err != nil {
 		return fmt.Errorf("check for streams without a standby: %w", err)
 	}
-	absent := slices.DeleteFunc(c.names(nil), func(n admin.Name) bool {
-		p := c.pair(n)
-		return p.src == nil || p.src.Mirror.Standby || p.dst != nil && p.isRelated()
-	})
+	absent := slices.DeleteFunc(c.names(nil), func(n admin.Name) bool { return !c.pair(n).staysBehind() })
 	if len(absent) > 0 {
 		err = fmt.Errorf("all standbys were promoted, but the streams %v have no standby and remain only in the source; to move them, mirror them and repeat the command", absent)
 	}
@@ -140,14 +137,14 @@ func (c catalogs) checkSingleWriter() error {
 	if len(names) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the streams %v accept writes in both clusters after a forced promotion; run 'felix mirror resync' in the cluster whose records you can discard", names)
+	return fmt.Errorf("the streams %v accept writes in both clusters after a forced promotion; 'felix mirror status' shows how to make one side read-only or resync it", names)
 }
 
 // hasTwoWriters reports whether two copies of a stream accept writes. After a planned promotion, a writable source in an
 // earlier turn is only a stale listing.
 func (p pair) hasTwoWriters() bool {
 	if p.src == nil || p.dst == nil || p.isSame() || !p.isRelated() {
-		return false
+		return p.failoverLeftStranger()
 	}
 	src, dst := p.src.Mirror, p.dst.Mirror
 	return !src.Standby && !dst.Standby && (dst.Forced || src.Turn >= dst.Turn)

@@ -29,6 +29,8 @@ type Stream struct {
 	Name   string `json:"name"` // tenant/namespace/stream
 	State  State  `json:"state"`
 	Reason string `json:"reason,omitempty"`
+	// RoleReason is the admin API's Mirror.Reason of the target's stream.
+	RoleReason string `json:"role_reason,omitempty"`
 	// LagRecords counts the offsets that the standby is known to lack, in all shards.
 	LagRecords uint64 `json:"lag_records"`
 	// LagSeconds is the time since the standby was last known to be complete.

@@ -1,0 +1,104 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/format/logpage"
+)
+
+// Extra is the part of the target's stream that its source may lack.
+type Extra struct {
+	Stream *admin.Stream
+	// From has the first such offset of each shard.
+	From []uint64
+
+	client *admin.Client
+}
+
+// FindExtra locates the records that a resync of a stream would destroy. In doubt, it selects a whole shard.
+func (r Runbook) FindExtra(ctx context.Context, name admin.Name) (*Extra, error) {
+	p, err := r.describePair(ctx, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case p.dst == nil:
+		return nil, errors.New("the target has no such stream")
+	case logShards(p.dst) == 0:
+		return nil, errors.New("only Durable and Quorum streams have a log that can be compared")
+	case unavailableShard(p.dst, "target") != "":
+		return nil, errors.New(unavailableShard(p.dst, "target"))
+	}
+	extra := &Extra{Stream: p.dst, From: make([]uint64, logShards(p.dst)), client: r.Target}
+	for i := range extra.From {
+		var known bool
+		if extra.From[i], known, err = r.sharedEnd(ctx, p, i); err != nil {
+			return nil, wrap(fmt.Sprint("compare shard ", i), err)
+		}
+		if shard, _ := shardOf(p.dst, i); !known && shard.NextOffset > shard.OldestOffset {
+			adminretry.Noticef(ctx, "the clusters do not show where shard %d began to differ, so all its records are exported", i)
+		}
+	}
+	return extra, nil
+}
+
+// sharedEnd returns the offset below which the source has, or had, every record of the target's shard.
+func (m *Mirror) sharedEnd(ctx context.Context, p pair, i int) (end uint64, known bool, _ error) {
+	src, listed := shardOf(p.src, i)
+	dst, _ := shardOf(p.dst, i)
+	switch {
+	case !listed || !p.isRelated() || p.dst.Mirror.Stopped != "":
+		return 0, false, nil
+	case decide(p).copies:
+		return min(src.NextOffset, dst.NextOffset), true, nil
+	case p.dst.Mirror.Forced && !p.src.Mirror.Forced && p.dst.Mirror.Turn > p.src.Mirror.Turn && p.dst.Mirror.Peer == p.src.Incarnation:
+		return src.NextOffset, true, nil // the target's own records follow its gap
+	}
+	// A forced promotion of the source has appended a gap to what it had copied. The gap covers the end of the target.
+	ref := sourceRef(p.src, i)
+	ref.MaxBytes = 1
+	records, _, err := readRecords(ctx, m.Source, ref, min(dst.NextOffset, src.NextOffset))
+	if err != nil || len(records) == 0 || records[0].Kind != seglog.KindGap || records[0].Base > dst.NextOffset {
+		return 0, false, err
+	}
+	return records[0].Base, true, nil
+}
+
+func readRecords(ctx context.Context, c *admin.Client, ref admin.ShardRef, from uint64) ([]seglog.Record, *admin.LogPage, error) {
+	page, err := adminretry.Do(ctx, func(ctx context.Context) (admin.LogPage, error) { return c.ReadLog(ctx, ref, from) })
+	if err != nil {
+		return nil, nil, err
+	}
+	records, err := logpage.Parse(page.Records)
+	return records, &page, err
+}
+
+// Scan visits the records of a shard from about Extra.From to the end that Extra.Stream shows. The first batch can
+// begin earlier.
+func (e *Extra) Scan(ctx context.Context, shard int, visit func(seglog.Record) error) error {
+	ref := sourceRef(e.Stream, shard)
+	ref.MaxBytes = minPageBytes // the caller may scan all shards at once
+	bounds := e.Stream.Shards[shard]
+	for from := max(e.From[shard], bounds.OldestOffset); from < bounds.NextOffset; {
+		records, page, err := readRecords(ctx, e.client, ref, from)
+		switch {
+		case err != nil:
+			return err
+		case page.OldestOffset > from:
+			return fmt.Errorf("offsets %d to %d were removed during the export", from, page.OldestOffset-1)
+		case len(records) == 0:
+			return fmt.Errorf("offset %d: %w", from, logpage.ErrNoRecords)
+		}
+		for _, r := range records {
+			if err := r.EachPart(visit); err != nil {
+				return err
+			}
+			from = r.Next()
+		}
+	}
+	return nil
+}
