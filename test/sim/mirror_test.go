@@ -52,9 +52,7 @@ func exploreMirror(t *testing.T, seed uint64) {
 	m := &mirrored{run: newRun(t, seed)}
 	m.logf("repeat with: make sim SIM=Mirror SEED=%d SEEDS=1", seed)
 	m.drawSpec()
-	east, west := m.startSite("east", m.run), m.startSite("west", newRun(t, seed+1))
-	east.other, west.other, m.primary = west, east, east
-	m.settleSites()
+	m.startSites(seed)
 	m.createStream()
 	m.history = newMirrorHistory(m.spec.Compaction.Enabled)
 	m.startClients(m.sites...)
@@ -88,6 +86,19 @@ func exploreMirror(t *testing.T, seed uint64) {
 	for _, s := range m.sites {
 		s.verifyReplicas()
 	}
+	m.failOverPipeline(func() {
+		m.injectFault()
+		m.setLink(pick(m.run, linkUp, linkLossy))
+		if m.oneIn(2) {
+			m.restartProcess()
+		}
+	})
+}
+
+func (m *mirrored) startSites(seed uint64) {
+	east, west := m.startSite("east", m.run), m.startSite("west", newRun(m.t, seed+1))
+	east.other, west.other, m.primary = west, east, east
+	m.settleSites()
 }
 
 func (m *mirrored) drawSpec() {

@@ -52,6 +52,8 @@ type mirrorLink struct {
 	mu    sync.Mutex
 	rand  *rand.Rand
 	state linkState
+	// slowStream is a stream whose records cross the link at slowLinkRate, or "".
+	slowStream string
 }
 
 func (r *run) newTasks() *tasks {
@@ -74,6 +76,24 @@ func (l *mirrorLink) is(state linkState) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state == state
+}
+
+// slowLinkRate is in bytes per second.
+const slowLinkRate = 4 << 10
+
+func (l *mirrorLink) slowDown(stream string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.slowStream = stream
+}
+
+func (l *mirrorLink) transferTime(req *http.Request, bytes int) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.slowStream == "" || !strings.Contains(req.URL.Path, "/"+l.slowStream+"/") {
+		return 0
+	}
+	return time.Duration(bytes) * time.Second / slowLinkRate
 }
 
 func (l *mirrorLink) draw(to *site, interrupted bool) (_ fate, addr string, lateness time.Duration) {
@@ -112,6 +132,9 @@ func (e linkEnd) RoundTrip(req *http.Request) (*http.Response, error) {
 		if err := sleep.For(req.Context(), retryPause); err != nil {
 			return nil, errors.Join(err, errLink)
 		}
+	}
+	if err := sleep.For(req.Context(), e.transferTime(req, len(body))); err != nil {
+		return nil, errors.Join(err, errLink)
 	}
 	interrupted := e.crash != nil && req.Method != http.MethodGet && e.crash.remaining.Add(-1) == 0
 	if interrupted {

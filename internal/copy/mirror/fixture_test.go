@@ -133,8 +133,9 @@ type running struct {
 	stop   func()
 }
 
-func (r *region) follow(source *region) running {
+func (r *region) follow(source *region, streams ...admin.Name) running {
 	m, started := r.mirrorOf(source), make(chan func() mirrorstatus.Report, 1)
+	m.Streams = streams
 	m.Started = func(report func() mirrorstatus.Report) { started <- report }
 	ctx, cancel := context.WithCancel(r.t.Context())
 	var wg sync.WaitGroup

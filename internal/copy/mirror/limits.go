@@ -29,6 +29,8 @@ const (
 	maxPolls = 24
 	// A broker runs 8 transfers at once.
 	maxImports = 8
+	// A round reads no more groups once it holds positionBytes. The requests in flight add up to a page each.
+	positionBytes = 16 << 20
 	// maxChores limits concurrent copies of settings, groups and bounds.
 	maxChores = 6
 	// maxProbes limits the requests to shards that are listed as unavailable, so that they cannot occupy the other slots.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,7 +24,10 @@ type runner struct {
 
 	limits *limits
 	relist chan struct{}
+	listed chan struct{} // the view has changed
 	view   atomic.Pointer[view]
+
+	cutRead outcome
 }
 
 // view is the immutable result of one pass.
@@ -34,6 +38,14 @@ type view struct {
 	followers map[admin.Name]*streamFollower
 }
 
+// shards returns the shards that are being copied, in a stable order.
+func (v *view) shards() (all []*shardFollower) {
+	for _, name := range v.names {
+		all = append(all, v.followers[name].followers()...)
+	}
+	return all
+}
+
 // Run copies the streams until ctx ends, and then returns nil. It retries every failure, and returns an error only if
 // the source is the target.
 func (m *Mirror) Run(ctx context.Context) error {
@@ -41,11 +53,13 @@ func (m *Mirror) Run(ctx context.Context) error {
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	r := &runner{Mirror: m, limits: newLimits(), relist: make(chan struct{}, 1)}
+	r := &runner{Mirror: m, limits: newLimits(), relist: make(chan struct{}, 1), listed: make(chan struct{}, 1)}
 	r.view.Store(&view{catalogs: catalogs{source: listing{err: errNotListed}}})
 	if m.Started != nil {
 		m.Started(r.report)
 	}
+	positions := &positionCopy{runner: r, maxBytes: positionBytes}
+	wg.Go(func() { positions.run(ctx) })
 	wg.Go(func() { r.keepRoles(ctx) })
 	for logged := (mirrorstatus.Report{}); ctx.Err() == nil; {
 		c, err := m.list(ctx, r.view.Load().catalogs)
@@ -76,6 +90,7 @@ func (r *runner) follow(ctx context.Context, wg *sync.WaitGroup, c catalogs) {
 		v.followers[name] = f
 	}
 	r.view.Store(v)
+	sleep.Wake(r.listed)
 	for name, f := range old.followers {
 		if v.followers[name] == nil {
 			f.cancel()
@@ -92,6 +107,13 @@ func (r *runner) report() mirrorstatus.Report {
 	for i, name := range v.names {
 		v.followers[name].amend(&report.Streams[i])
 	}
+	blocker := v.blocker(v.names, report.Streams)
+	if e, failing := r.failingCut(); failing && blocker == nil && slices.Contains(v.names, e.name) {
+		if blocker = &report.Streams[slices.Index(v.names, e.name)]; blocker.State == mirrorstatus.Copying {
+			blocker.State, blocker.Reason = mirrorstatus.Retrying, e.Error()
+		}
+	}
+	v.noteBlocker(v.names, report.Streams, blocker)
 	return report
 }
 
@@ -107,7 +129,7 @@ func logChanges(ctx context.Context, log *slog.Logger, before, after mirrorstatu
 	cluster("target", before.TargetError, after.TargetError)
 	known := map[mirrorstatus.Item]bool{}
 	for _, s := range before.Streams {
-		known[mirrorstatus.Item{Name: s.Name, Reason: string(s.State)}] = true
+		known[mirrorstatus.Item{Name: s.Name, Reason: string(s.State) + s.PositionsHeldBy}] = true
 	}
 	for _, item := range before.Unprotected {
 		known[item] = true
@@ -117,7 +139,7 @@ func logChanges(ctx context.Context, log *slog.Logger, before, after mirrorstatu
 		if s.Reason != "" {
 			level, attrs = slog.LevelWarn, append(attrs, "reason", s.Reason)
 		}
-		if !known[mirrorstatus.Item{Name: s.Name, Reason: string(s.State)}] {
+		if !known[mirrorstatus.Item{Name: s.Name, Reason: string(s.State) + s.PositionsHeldBy}] {
 			log.Log(ctx, level, "mirror state changed", attrs...)
 		}
 	}

@@ -260,14 +260,6 @@ func (c *shardCopy) copyBounds(ctx context.Context) error {
 	}))
 }
 
-// copyGroups copies the positions and settings of native and Kafka groups, and deletes the groups that the source lacks.
-// It does nothing once the source is demoted.
-func (c *shardCopy) copyGroups(ctx context.Context) error {
-	return wrap("copy consumer groups", withSlot(ctx, c.limits.chores, func(ctx context.Context) error {
-		return copyState(ctx, c.Source, c.Target, c.src, c.dst, admin.ScopePositions)
-	}))
-}
-
 func wrap(operation string, err error) error {
 	if err == nil {
 		return nil

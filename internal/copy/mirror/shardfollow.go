@@ -18,7 +18,7 @@ const (
 	activeTime     = 5 * time.Second
 	activeInterval = 100 * time.Millisecond
 	idleInterval   = 30 * time.Second
-	groupInterval  = 5 * time.Second
+	boundsInterval = 5 * time.Second
 	// graceTime is how long a failure or a missing confirmation is not reported. It outlasts an election.
 	graceTime = 5 * time.Second
 )
@@ -60,7 +60,8 @@ type shardFollower struct {
 	activeAt       time.Time
 	imported       atomic.Pointer[page] // the last page, or nil
 	completeMicros atomic.Int64         // see page.completeAt; 0 if unknown
-	records, state outcome
+
+	records, bounds, groups outcome
 }
 
 func (f *shardFollower) run(ctx context.Context) {
@@ -68,7 +69,7 @@ func (f *shardFollower) run(ctx context.Context) {
 	defer f.limits.shards.Add(-1)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { f.followState(ctx) })
+	wg.Go(func() { f.followBounds(ctx) })
 	for delay := sleep.Doubling(50*time.Millisecond, 2*time.Second); ; {
 		err := f.probe(ctx)
 		if err == nil {
@@ -185,24 +186,28 @@ func (f *shardFollower) noteListing(p pair, at time.Time) {
 // keptInterval is how often unchanged bounds are copied, because no page shows that kept tombstones were released.
 const keptInterval = 5 * time.Minute
 
-// followState copies groups and bounds, while the records are known to match the source's.
-func (f *shardFollower) followState(ctx context.Context) {
+// matchesSource reports whether the standby's records are known to match the source's.
+func (f *shardFollower) matchesSource() bool {
+	return f.imported.Load() != nil && f.records.Load() == nil
+}
+
+// followBounds copies the bounds while the records match the source's.
+func (f *shardFollower) followBounds(ctx context.Context) {
 	var followed *page
 	var followedAt time.Time
 	for pause := time.Second; sleep.For(ctx, sleep.Jitter(pause)) == nil; {
-		last := f.imported.Load()
-		if pause = time.Second; last == nil || f.records.Load() != nil {
+		if pause = time.Second; !f.matchesSource() {
 			continue
 		}
 		var err error
+		last := f.imported.Load()
 		if followed == nil || !followed.isLast() || !sameBounds(followed, last) || last.Compaction.Purged > 0 && time.Since(followedAt) > keptInterval {
 			if err = f.copyBounds(ctx); err == nil {
 				followed, followedAt = last, time.Now()
 			}
 		}
-		err = errors.Join(err, f.copyGroups(ctx))
-		if f.state.note(err); err == nil {
-			pause = groupInterval
+		if f.bounds.note(err); err == nil {
+			pause = boundsInterval
 		}
 	}
 }

@@ -37,7 +37,10 @@ func (m *Mirror) Status(ctx context.Context) (mirrorstatus.Report, error) {
 			return nil
 		})
 	}
-	return report, cmp.Or(g.Wait(), ctx.Err())
+	err = g.Wait()
+	c.noteBlocker(names, report.Streams, c.blocker(names, report.Streams))
+	c.noteUnnamedBlocker(names, report.Streams)
+	return report, cmp.Or(err, ctx.Err())
 }
 
 func (m *Mirror) measureLag(ctx context.Context, p pair, s *mirrorstatus.Stream) {

@@ -35,6 +35,9 @@ type Stream struct {
 	LagRecords uint64 `json:"lag_records"`
 	// LagSeconds is the time since the standby was last known to be complete.
 	LagSeconds float64 `json:"lag_seconds"`
+	// PositionsHeldBy names a stream that has stopped, is failing or is far behind. It can hold the results of this
+	// stream's consumer groups, so their positions are not copied until its records are.
+	PositionsHeldBy string `json:"positions_held_by,omitempty"`
 }
 
 // Item is a stream or cache that is not copied, or is copied only in part.

@@ -203,7 +203,13 @@ var bugs = []bug{
 		"if scope == admin.ScopeProducers && BUG { return nil }; ${0}",
 	},
 	{
-		"standby-position-beyond-end", explorer("TestExploreMirror"), "broker/internal/lifecycle/statecopy/standby.go",
+		"standby-position-ahead-of-results", explorer("TestExploreMirror"), "internal/copy/mirror/positions.go",
+		"if !ok || missing == 0 {",
+		"if !ok || missing == 0 || BUG {",
+	},
+	{
+		"standby-position-beyond-end", scripted("broker/internal/lifecycle/statecopy", "TestPositionsFollowTheSourceUpToTheStandbysEnd"),
+		"broker/internal/lifecycle/statecopy/standby.go",
 		"p.clamp(view.Next)",
 		"if p.all || !BUG { ${0} }",
 	},
