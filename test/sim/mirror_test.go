@@ -42,6 +42,8 @@ type mirrored struct {
 	keyless   bool // whether writers begin with records that compaction retains
 	diverged  bool // whether the sites may have different histories
 
+	siteBrokers int // 0 to draw three or four
+
 	// Only the test's goroutine replaces these fields.
 	mu      sync.Mutex
 	history *mirrorHistory
@@ -116,11 +118,18 @@ func (m *mirrored) startSite(name string, r *run) *site {
 	r.label, r.rand, r.kafka, r.c.Zones = name, m.rand, &kafkaClients{r: r}, pick(m.run, 0, zoneCount)
 	r.c.Log = r.c.Log.With("site", name)
 	r.groups, r.replicas, r.voters, r.maxFaults, r.focus = 1, 3, 3, 1, 1
+	if m.siteBrokers == 1 {
+		r.replicas, r.voters, r.c.Zones = 1, 1, 0
+	}
 	r.limits = []func(*broker.Config){func(c *broker.Config) {
 		c.Streams.SegmentBytes, c.Streams.TailBytes = tableSegmentBytes, pick[int64](r, 4<<10, 0)
 		c.Tuning.CompactionInterval, c.Tuning.SnapshotEntries = time.Second, pick[uint64](r, 16, 0)
 	}}
-	for range pick(r, 3, 3, 3, 4) {
+	brokers := m.siteBrokers
+	if brokers == 0 {
+		brokers = pick(r, 3, 3, 3, 4)
+	}
+	for range brokers {
 		n := r.addBroker()
 		n.ObserveRaft = nil // a rollback of all volumes violates Raft's invariants
 		n.Start()

@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/copy/mirror"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
@@ -177,6 +178,7 @@ type mirrorProcess struct {
 	*tasks
 
 	target *site
+	report atomic.Pointer[func() mirrorstatus.Report]
 }
 
 // startProcesses runs a mirror in each direction, and often a duplicate, until the test ends.
@@ -197,7 +199,8 @@ func (m *mirrored) startProcesses() {
 }
 
 func (m *mirrored) startProcess(target *site) *mirrorProcess {
-	p, mirror := &mirrorProcess{m.newTasks(), target}, m.mirrorTo(target, nil)
+	p, mirror := &mirrorProcess{tasks: m.newTasks(), target: target}, m.mirrorTo(target, nil)
+	mirror.Started = func(report func() mirrorstatus.Report) { p.report.Store(&report) }
 	p.Go(func() {
 		if err := mirror.Run(p.ctx); p.ctx.Err() == nil {
 			m.t.Errorf("mirror to %s: got an exit with error %v, want it to keep running", target.label, err)

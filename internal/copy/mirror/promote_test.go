@@ -135,7 +135,7 @@ func TestForcedPromotionAndResync(t *testing.T) {
 		if err := stale.Apply(t.Context()); !errors.Is(err, errChanged) {
 			t.Fatalf("resync previewed before the promotion: got %v, want %v", err, errChanged)
 		}
-		east.follow(west).await(mirrorstatus.Stopped, "both clusters accept writes")
+		east.follow(west).await(mirrorstatus.Stopped, fencedReason)
 		testkit.Must(t, east.mirrorOf(west).Resync(t.Context(), ordersName))
 		east.awaitRecordsOf(west)
 		testkit.Must(t, east.mirrorOf(west).Promote(t.Context(), ordersName))

@@ -19,7 +19,7 @@ func TestSwitchIsIncompleteWhileBothClustersAcceptWrites(t *testing.T) {
 		for side, m := range map[string]*Mirror{"former source": toWest, "promoted cluster": toEast} {
 			wantFailure(t, "check the switch in the "+side, m.CheckSwitched(t.Context()), "both clusters")
 		}
-		wantFailure(t, "promote the former source", toWest.Promote(t.Context(), ordersName), "resync")
+		wantFailure(t, "promote the former source", toWest.Promote(t.Context(), ordersName), "both clusters accept writes")
 		report, err := toWest.Status(t.Context())
 		testkit.Must(t, err)
 		if got := report.Streams[0]; got.LagRecords != 0 {
