@@ -232,6 +232,9 @@ type Shard struct {
 	GapOffsets uint64 `json:"gap_offsets,omitempty"`
 	// Number of records stored without a key while the broker has served the shard. Subscriptions by key cannot receive them.
 	KeylessRecords uint64 `json:"keyless_records,omitempty"`
+	// Milliseconds since a mirror last copied from the source or found nothing to copy, at least 1. It is -1 if no mirror
+	// has done so through the broker that serves the shard. Standbys only. Release 0.4.0 omits it.
+	ConfirmedMillisAgo int64 `json:"confirmed_ms_ago,omitempty"`
 	// Size of the log in bytes.
 	LogBytes int64 `json:"log_bytes"`
 	// Size that the log would have without compression. Omitted if nothing is compressed.

@@ -2156,6 +2156,12 @@ components:
           description: Records stored without a key while the broker has served the shard. Subscriptions by key cannot receive them.
           type: integer
           format: uint64
+        confirmed_ms_ago:
+          description: >-
+            Milliseconds since a mirror last copied from the source or found nothing to copy, at least 1. It is -1 if no mirror
+            has done so through the broker that serves the shard. Standbys only. Release 0.4.0 omits it.
+          type: integer
+          format: int64
         gap_offsets:
           description: Offsets between the oldest and the next that a restore or recovery skipped.
           type: integer

@@ -102,10 +102,12 @@ func (a *app) mirrorStatusCommand() *cobra.Command {
 		Use:   "status [STREAM...]",
 		Short: "Show the lag and the unprotected data",
 		Long: `Compare the clusters, and list the data that is not copied. LAG is the age of the oldest missing record. Without the
-source, it is the age of the standby's newest record.`,
-		Example: "  felix mirror status --source east.yaml",
+source, it is the age of the standby's newest record. CONFIRMED is when a mirror last copied to the standby or found
+nothing to copy. After 30s the state becomes Unconfirmed.`,
+		Example: "  felix mirror status --source east.yaml\n  felix mirror status --source east.yaml --check",
 	}
 	output := outputFlag(cmd)
+	check := cmd.Flags().Bool("check", false, "exit with status 1 if a stream is not being copied, or its group positions are held back")
 	return a.withMirror(cmd, func(ctx context.Context, m *mirrorSession) error {
 		sourceErr := m.loadSource()
 		if sourceErr != nil && cmd.Flags().Changed("source") {
@@ -119,20 +121,54 @@ source, it is the age of the standby's newest record.`,
 			report.SourceError = sourceErr.Error()
 		}
 		if output.value != "table" {
-			return printAs(a.env.Stdout, output.value, report, nil)
+			err = printAs(a.env.Stdout, output.value, report, nil)
+		} else {
+			err = a.printMirrorStatus(report, m.Source != nil && report.SourceError == "")
 		}
-		return a.printMirrorStatus(report, m.Source != nil && report.SourceError == "")
+		if err != nil || !*check {
+			return err
+		}
+		return checkMirror(report)
 	})
+}
+
+// checkMirror returns an error unless every stream in the report is protected.
+func checkMirror(report mirrorstatus.Report) error {
+	var problems []string
+	if report.SourceError != "" {
+		problems = append(problems, "the source is unavailable")
+	} else if len(report.Streams) == 0 {
+		problems = append(problems, "no stream is mirrored")
+	}
+	for _, s := range report.Streams {
+		if s.PositionsHeldBy != "" {
+			problems = append(problems, "the group positions of "+s.Name+" are held back")
+		} else if !s.IsProtected() {
+			problems = append(problems, s.Name+" is "+string(s.State))
+		}
+	}
+	const shown = 5
+	if len(problems) > shown {
+		problems = append(problems[:shown], fmt.Sprint("and ", len(problems)-shown, " more"))
+	}
+	if len(problems) > 0 {
+		return errors.New("mirror status --check: " + strings.Join(problems, ", "))
+	}
+	return nil
 }
 
 func (a *app) printMirrorStatus(report mirrorstatus.Report, compared bool) error {
 	if !compared {
 		a.notice("missing records and unprotected data are unknown without the source: %s", oneLine(errors.New(cmp.Or(report.SourceError, "pass --source"))))
 	}
-	t := term.NewTable("STREAM", "STATE", ">MISSING RECORDS", ">LAG", "REASON")
+	t := term.NewTable("STREAM", "STATE", ">MISSING RECORDS", ">LAG", ">CONFIRMED", "REASON")
 	for _, s := range report.Streams {
 		missing, lag := formatMirrorLag(s, compared)
-		t.Row(s.Name, string(s.State), missing, lag, s.Reason)
+		confirmed := "-"
+		if s.ConfirmedSecondsAgo != nil {
+			confirmed = time.Duration(*s.ConfirmedSecondsAgo*float64(time.Second)).Round(time.Second).String() + " ago"
+		}
+		t.Row(s.Name, string(s.State), missing, lag, confirmed, s.Reason)
 	}
 	if err := t.Write(a.env.Stdout); err != nil || len(report.Unprotected) == 0 {
 		return err

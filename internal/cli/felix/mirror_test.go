@@ -19,3 +19,23 @@ func TestMirrorStatusWithoutTheSource(t *testing.T) {
 	wantContains(t, out.String(), "a is down; b is down")
 	wantContains(t, out.String(), "at most 1m56s")
 }
+
+func TestMirrorCheckNamesEachProblem(t *testing.T) {
+	of := func(s mirrorstatus.Stream) mirrorstatus.Report {
+		s.Name = "a"
+		return mirrorstatus.Report{Streams: []mirrorstatus.Stream{s, {Name: "b", State: mirrorstatus.Writable}}}
+	}
+	testkit.Must(t, checkMirror(of(mirrorstatus.Stream{State: mirrorstatus.Copying})))
+	for want, report := range map[string]mirrorstatus.Report{
+		"a is Unconfirmed":          of(mirrorstatus.Stream{State: mirrorstatus.Unconfirmed}),
+		"a is Retrying":             of(mirrorstatus.Stream{State: mirrorstatus.Retrying}),
+		"a is Promoting":            of(mirrorstatus.Stream{State: mirrorstatus.Promoting}),
+		"positions of a are held":   of(mirrorstatus.Stream{State: mirrorstatus.Copying, PositionsHeldBy: "c"}),
+		"no stream is mirrored":     {},
+		"the source is unavailable": {SourceError: "down"},
+	} {
+		if err := checkMirror(report); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("check %+v: got %v, want an error with %q", report, err, want)
+		}
+	}
+}

@@ -32,6 +32,7 @@ namespace. See docs/operations/mirroring.md.`,
 		Example: "  kubectl felix mirror status -o json",
 	})
 	outputFlag(status, "json")
+	status.Flags().Bool("check", false, "exit with status 1 if a stream is not being copied, or its group positions are held back")
 	promote := a.inMirrorPod(&cobra.Command{
 		Use: "promote [STREAM...]", Short: "Make standby streams writable",
 		Long: `Stop writes at the source, copy the remaining records and make the standby writable. The source

@@ -191,7 +191,8 @@ func (f *shardFollower) matchesSource() bool {
 	return f.imported.Load() != nil && f.records.Load() == nil
 }
 
-// followBounds copies the bounds while the records match the source's.
+// followBounds copies the bounds while the records match the source's. The first shard also confirms the standby to its
+// broker, because an idle stream receives no other request while positions are held back.
 func (f *shardFollower) followBounds(ctx context.Context) {
 	var followed *page
 	var followedAt time.Time
@@ -205,6 +206,9 @@ func (f *shardFollower) followBounds(ctx context.Context) {
 			if err = f.copyBounds(ctx); err == nil {
 				followed, followedAt = last, time.Now()
 			}
+		}
+		if err == nil && f.dst.Shard == 0 {
+			_, err = f.storeGroups(ctx, nil)
 		}
 		if f.bounds.note(err); err == nil {
 			pause = boundsInterval

@@ -15,8 +15,12 @@ import (
 	"felix.dev/felix/internal/format/mirrorstatus"
 )
 
-// statusWorkers limits the streams that Status reads at once, and the shards of each.
-const statusWorkers = 3
+const (
+	// statusWorkers limits the streams that Status reads at once, and the shards of each.
+	statusWorkers = 3
+	// maxUnconfirmed is the longest time that a running mirror takes to confirm a standby, unless it is failing.
+	maxUnconfirmed = requestTimeout
+)
 
 // Status compares the clusters. It needs no running mirror, and fails only if the target does.
 //
@@ -33,7 +37,9 @@ func (m *Mirror) Status(ctx context.Context) (mirrorstatus.Report, error) {
 	g.SetLimit(statusWorkers)
 	for i, name := range names {
 		g.Go(func() error {
-			m.measureLag(ctx, c.pair(name), &report.Streams[i])
+			p, s := c.pair(name), &report.Streams[i]
+			noteConfirmation(p.dst, s)
+			m.measureLag(ctx, p, s)
 			return nil
 		})
 	}
@@ -41,6 +47,32 @@ func (m *Mirror) Status(ctx context.Context) (mirrorstatus.Report, error) {
 	c.noteBlocker(names, report.Streams, c.blocker(names, report.Streams))
 	c.noteUnnamedBlocker(names, report.Streams)
 	return report, cmp.Or(err, ctx.Err())
+}
+
+// noteConfirmation adds the newest confirmation among the standby's shards. Earlier releases report none.
+func noteConfirmation(dst *admin.Stream, s *mirrorstatus.Stream) {
+	var ages []int64
+	reported := false
+	for i := range logShards(dst) {
+		shard, _ := shardOf(dst, i)
+		if reported = reported || shard.ConfirmedMillisAgo != 0; shard.ConfirmedMillisAgo > 0 {
+			ages = append(ages, shard.ConfirmedMillisAgo)
+		}
+	}
+	if !reported {
+		return
+	}
+	period := "since its broker began to serve it"
+	if len(ages) > 0 {
+		age := time.Duration(slices.Min(ages)) * time.Millisecond
+		if s.ConfirmedSecondsAgo = new(age.Seconds()); age <= maxUnconfirmed {
+			return
+		}
+		period = "for " + age.Round(time.Second).String()
+	}
+	if s.State == mirrorstatus.Copying || s.State == mirrorstatus.Standby {
+		s.State, s.Reason = mirrorstatus.Unconfirmed, "no mirror has confirmed the standby "+period+"; check 'felix mirror run' and its log"
+	}
 }
 
 func (m *Mirror) measureLag(ctx context.Context, p pair, s *mirrorstatus.Stream) {

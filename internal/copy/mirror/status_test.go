@@ -2,7 +2,10 @@ package mirror
 
 import (
 	"testing"
+	"time"
 
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -26,4 +29,57 @@ func TestSwitchIsIncompleteWhileBothClustersAcceptWrites(t *testing.T) {
 			t.Errorf("status with the same records in both clusters: got %+v, want no missing records", got)
 		}
 	})
+}
+
+func (r *region) status(source *region) mirrorstatus.Stream {
+	r.t.Helper()
+	report, err := r.mirrorOf(source).Status(r.t.Context())
+	testkit.Must(r.t, err)
+	return report.Streams[0]
+}
+
+func TestStatusShowsTheLastConfirmation(t *testing.T) {
+	testkit.Raced(t)
+	withRegions(t, func(t *testing.T, east, west *region) {
+		check := func(when string, state mirrorstatus.State, least, most float64) {
+			t.Helper()
+			got, age := west.status(east), -1.0
+			if got.ConfirmedSecondsAgo != nil {
+				age = *got.ConfirmedSecondsAgo
+			}
+			if got.State != state || age < least || age > most {
+				t.Errorf("status %s: got %s and the age %v, want %s and %v to %v", when, got.State, age, state, least, most)
+			}
+		}
+		east.create(admin.StreamSpec{Name: resultsName})
+		p := west.follow(east)
+		time.Sleep(groupInterval)
+		testkit.Must(t, east.api.DeleteStream(t.Context(), resultsName))
+		east.create(admin.StreamSpec{Name: resultsName})
+		time.Sleep(2 * maxUnconfirmed)
+		check("of an idle stream whose positions are held back", mirrorstatus.Copying, 0, 6)
+		p.stop()
+		time.Sleep(70 * time.Second)
+		east.publish("d")
+		time.Sleep(7 * time.Second)
+		check("77s after the mirror stopped", mirrorstatus.Unconfirmed, 77, 83)
+		west.Kill()
+		west.Start()
+		west.api.HTTP.CloseIdleConnections()
+		check("after a restart of the broker", mirrorstatus.Unconfirmed, -1, -1)
+		west.follow(east)
+		west.awaitRecordsOf(east)
+		check("after a restart of the mirror", mirrorstatus.Copying, 0, 6)
+		east.Kill()
+		time.Sleep(2 * maxUnconfirmed)
+		check("without the source", mirrorstatus.Retrying, maxUnconfirmed.Seconds(), 66)
+	})
+}
+
+func TestStandbyOfAnEarlierReleaseIsNotUnconfirmed(t *testing.T) {
+	got := mirrorstatus.Stream{State: mirrorstatus.Copying}
+	noteConfirmation(&admin.Stream{Spec: admin.StreamSpec{Durability: "Durable", Shards: 1}, Shards: []admin.Shard{{NextOffset: 3}}}, &got)
+	if want := (mirrorstatus.Stream{State: mirrorstatus.Copying}); got != want {
+		t.Errorf("status without a reported confirmation: got %+v, want %+v", got, want)
+	}
 }

@@ -12,6 +12,9 @@ const (
 	Promoting State = "Promoting" // a promotion has begun; if it was interrupted, it must be repeated
 	Writable  State = "Writable"  // the stream accepts writes in the target cluster
 	Standby   State = "Standby"   // the source was not consulted, so the lag is unknown
+
+	// Unconfirmed replaces Copying and Standby if no mirror has recently confirmed the standby.
+	Unconfirmed State = "Unconfirmed"
 )
 
 // Report describes the streams of a mirror, sorted by name.
@@ -35,9 +38,17 @@ type Stream struct {
 	LagRecords uint64 `json:"lag_records"`
 	// LagSeconds is the time since the standby was last known to be complete.
 	LagSeconds float64 `json:"lag_seconds"`
+	// ConfirmedSecondsAgo is the time since a mirror last copied to the standby or found nothing to copy. It is nil if the
+	// target's brokers know no such time, and in the report of a running mirror.
+	ConfirmedSecondsAgo *float64 `json:"confirmed_seconds_ago,omitempty"`
 	// PositionsHeldBy names a stream that has stopped, is failing or is far behind. It can hold the results of this
 	// stream's consumer groups, so their positions are not copied until its records are.
 	PositionsHeldBy string `json:"positions_held_by,omitempty"`
+}
+
+// IsProtected reports whether the stream is being copied with its group positions, or is writable and needs no copy.
+func (s Stream) IsProtected() bool {
+	return (s.State == Copying || s.State == Standby || s.State == Writable) && s.PositionsHeldBy == ""
 }
 
 // Item is a stream or cache that is not copied, or is copied only in part.

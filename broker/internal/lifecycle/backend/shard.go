@@ -35,6 +35,8 @@ type Shard struct {
 	Skipped func() uint64
 	// Earlier holds the counts from before the shard was reopened, so that metrics never decrease.
 	Earlier Counts
+	// Confirmed is when a mirror last copied to this standby or found nothing to copy, or nil.
+	Confirmed atomic.Pointer[time.Time]
 
 	syncing atomic.Pointer[sharedSync]
 }

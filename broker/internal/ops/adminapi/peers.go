@@ -139,7 +139,7 @@ func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, 
 				k.TailRecordBytes = got.TailRecordBytes
 				k.Subscriptions += got.Subscriptions // the local replica can have its own
 				k.Error, k.Detail, k.GapOffsets = got.Error, got.Detail, got.GapOffsets
-				k.KeylessRecords = got.KeylessRecords
+				k.KeylessRecords, k.ConfirmedMillisAgo = got.KeylessRecords, got.ConfirmedMillisAgo
 				k.Keys, k.CacheBytes = got.Keys, got.CacheBytes
 				k.ExpandedBytes, k.Compaction = got.ExpandedBytes, got.Compaction
 				k.StateBytes = got.StateBytes

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
@@ -43,8 +44,22 @@ func (req *logRequest) runOnStandby(
 	if err != nil {
 		return logResponse{}, err
 	}
-	err = operation(ctx, e, s)
+	// A mirror that cannot read its source still requests the standby's end, with an empty page.
+	if err = operation(ctx, e, s); err == nil && len(req.Records) > 0 {
+		s.Confirmed.Store(new(time.Now()))
+	}
 	return logResponse{Next: s.Mark()}, err
+}
+
+// confirmedMillisAgo returns admin.Shard.ConfirmedMillisAgo.
+func confirmedMillisAgo(s *backend.Shard) int64 {
+	if s.Archive == nil || !s.Role().Standby {
+		return 0
+	}
+	if at := s.Confirmed.Load(); at != nil {
+		return max(time.Since(*at).Milliseconds(), 1)
+	}
+	return -1
 }
 
 // importPage appends the new records of a page. Each append fails if a concurrent import has moved the end that was checked.

@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"errors"
+	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
@@ -68,7 +69,10 @@ func (req *logRequest) copyState(ctx context.Context, e *catalog.Entry, s *backe
 		}
 		source.Incarnation = m.Peer
 		in := statecopy.Import{Source: source, RoleEpoch: req.RoleEpoch, All: req.Op == opImportAllState, Privileged: req.Privileged, Page: req.Records}
-		resp.Records, err = in.Run(ctx, s.Shard)
+		// A mirror requests a cursor only while the standby's records match the source's.
+		if resp.Records, err = in.Run(ctx, s.Shard); err == nil {
+			s.Confirmed.Store(new(time.Now()))
+		}
 	}
 	switch {
 	case errors.Is(err, statecopy.ErrMalformed):

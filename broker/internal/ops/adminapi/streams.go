@@ -214,7 +214,7 @@ func describeShard(k *admin.Shard, st *backend.Status) {
 			k.ExpandedBytes = s.ExpandedBytes()
 		}
 		k.Compaction = compactionView(s.Cleaning().Status())
-		k.KeylessRecords = info.Keyless
+		k.KeylessRecords, k.ConfirmedMillisAgo = info.Keyless, confirmedMillisAgo(s)
 		k.Keys, k.CacheBytes = cache.Usage(s.Tables())
 		k.StateBytes = s.StateMemory().Kinds()
 		if s.Remote != nil {
