@@ -171,7 +171,7 @@ func (c *Client) ReadBounds(ctx context.Context, shard ShardRef) (LogBounds, err
 }
 
 // FollowLog lets a standby remove what its source has removed. If the standby ends below source.Oldest, FollowLog fails with
-// ReasonOvertaken, unless the shard has never had a record and can begin there.
+// ReasonOvertaken, unless a trim removed those records, or the shard has never had a record and can begin there.
 func (c *Client) FollowLog(ctx context.Context, shard ShardRef, source LogBounds) error {
 	_, err := c.do(ctx, http.MethodPost, shard.path("bounds"), shard.query(), source, new(LogBounds))
 	return err

@@ -56,17 +56,6 @@ func (p pair) lagRecords() (sum uint64) {
 	return sum
 }
 
-// isOvertaken reports whether the source has removed records that must follow the standby's.
-func (p pair) isOvertaken() bool {
-	for i := range logShards(p.src) {
-		src, _ := shardOf(p.src, i)
-		if dst, known := shardOf(p.dst, i); known && dst.OldestOffset < dst.NextOffset && dst.NextOffset < src.OldestOffset {
-			return true
-		}
-	}
-	return false
-}
-
 // unavailableShard describes the first shard that has an error, or returns "".
 func unavailableShard(st *admin.Stream, side string) string {
 	for i := range logShards(st) {
@@ -101,8 +90,6 @@ func (c catalogs) status(name admin.Name) mirrorstatus.Stream {
 		s.State, s.Reason = mirrorstatus.Retrying, "the source is unavailable"
 	case c.target.err != nil:
 		s.State, s.Reason = mirrorstatus.Retrying, "the target is unavailable"
-	case p.isOvertaken():
-		s.State, s.Reason = mirrorstatus.Stopped, "retention or a trim has overtaken the standby"+resyncOrForce
 	case problem != "":
 		s.State, s.Reason = mirrorstatus.Retrying, problem
 	}

@@ -1,8 +1,12 @@
 package mirror
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +23,60 @@ func (r *region) trim(before uint64) {
 	r.t.Helper()
 	_, err := r.Client().Trim(r.t.Context(), ordersStream, client.Trim{Before: before})
 	testkit.Must(r.t, err)
+}
+
+// expire lets retention remove all records of "orders".
+func (r *region) expire() {
+	r.t.Helper()
+	retain := func(age time.Duration) {
+		_, err := r.api.UpdateStream(r.t.Context(), ordersName, admin.StreamChange{Retention: &admin.Retention{MaxAge: admin.Duration(age)}})
+		testkit.Must(r.t, err)
+	}
+	retain(time.Second)
+	testkit.Retry(r.t, "retention", time.Second, func(ctx context.Context) error {
+		records, err := r.records(ctx)
+		if err == nil && len(records) > 0 {
+			err = fmt.Errorf("got %q, want no records", records)
+		}
+		return err
+	})
+	retain(time.Hour)
+}
+
+func TestStandbyFollowsATrimBeyondItsEnd(t *testing.T) {
+	testkit.Raced(t)
+	withRegions(t, func(t *testing.T, east, west *region) {
+		ctx := t.Context()
+		west.copyOnce(east)
+		sub, err := west.Client().Subscribe(ctx, ordersStream, client.SubscribeConfig{Start: client.At(3)})
+		testkit.Must(t, err)
+		east.publish("d", "e")
+		east.trim(4)
+		if got := west.status(east); got.State != mirrorstatus.Copying {
+			t.Errorf("status before the mirror runs: got %+v, want Copying", got)
+		}
+		p := west.follow(east)
+		west.awaitRecordsOf(east)
+		p.await(mirrorstatus.Copying, "")
+		p.stop()
+		if e, err := sub.Next(ctx); !errors.Is(err, client.ErrTooOld) && (err != nil || e.Offset != 4 || e.Gap != 1) {
+			t.Errorf("subscribe across the trimmed record: got %+v, %v; want %v or a gap of 1", e, err, client.ErrTooOld)
+		}
+
+		east.publish("f", "g")
+		st, err := east.api.Stream(ctx, ordersName)
+		testkit.Must(t, err)
+		east.trim(st.Shards[0].NextOffset)
+		testkit.Must(t, west.mirrorOf(east).Promote(ctx, ordersName))
+		west.publish("h")
+		west.Kill()
+		west.Start()
+		west.api.HTTP.CloseIdleConnections()
+		if got, want := west.consume(1, 1), []string{"h"}; !slices.Equal(got, want) {
+			t.Errorf("consume after a promotion and a restart: got %q, want %q", got, want)
+		}
+		east.copyOnce(west)
+	})
 }
 
 func TestRunFollowsTrimsShardsAndNewStreams(t *testing.T) {
@@ -81,7 +139,7 @@ func TestConflictStopsUntilResync(t *testing.T) {
 	}{
 		"shorter":   {"diverged", func(_ *region, rollBack func()) { rollBack() }},
 		"rewritten": {"diverged", func(east *region, rollBack func()) { rollBack(); east.publish("x") }},
-		"trimmed":   {"overtaken", func(east *region, _ func()) { east.publish("x", "y"); east.trim(5) }},
+		"expired":   {"overtaken", func(east *region, _ func()) { east.publish("x", "y"); east.trim(5); east.expire() }},
 		"recreated": {"recreated", func(east *region, _ func()) {
 			testkit.Must(east.t, east.api.DeleteStream(east.t.Context(), ordersName))
 			east.create(admin.StreamSpec{Name: ordersName})
@@ -193,11 +251,11 @@ func TestStatusNeedsNoRunningMirror(t *testing.T) {
 				t.Errorf("status: got %+v, want %+v", got, want)
 			}
 		}
-		east.trim(5)
+		east.expire()
 		report, err := west.mirrorOf(east).Status(t.Context())
 		testkit.Must(t, err)
-		if got := report.Streams[0]; got.State != mirrorstatus.Stopped || got.LagRecords != 3 {
-			t.Errorf("status after a trim: got %+v, want Stopped with a lag of 3", got)
+		if got := report.Streams[0]; got.State != mirrorstatus.Stopped || got.LagRecords != 2 {
+			t.Errorf("status after retention: got %+v, want Stopped with a lag of 2", got)
 		}
 	})
 }

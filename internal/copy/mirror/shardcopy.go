@@ -232,7 +232,7 @@ func (c *shardCopy) stopOnConflict(ctx context.Context, end uint64, err error) e
 }
 
 // confirmEnd returns a transient error unless the standby ends at end. Another process may have copied more, and
-// the bounds move a shard forward that was overtaken before its first record.
+// the bounds move a shard forward that was overtaken by a trim or before its first record.
 func (c *shardCopy) confirmEnd(ctx context.Context, end uint64, overtaken bool) error {
 	if overtaken {
 		if err := c.copyBounds(ctx); err != nil && !hasCode(err, admin.CodeConflict) {

@@ -38,6 +38,9 @@ func (m *Mirror) Status(ctx context.Context) (mirrorstatus.Report, error) {
 	for i, name := range names {
 		g.Go(func() error {
 			p, s := c.pair(name), &report.Streams[i]
+			if decide(p).state == mirrorstatus.Copying && m.isOvertaken(ctx, p) {
+				s.State, s.Reason = mirrorstatus.Stopped, "retention has overtaken the standby"+resyncOrForce
+			}
 			noteConfirmation(p.dst, s)
 			m.measureLag(ctx, p, s)
 			return nil
@@ -47,6 +50,22 @@ func (m *Mirror) Status(ctx context.Context) (mirrorstatus.Report, error) {
 	c.noteBlocker(names, report.Streams, c.blocker(names, report.Streams))
 	c.noteUnnamedBlocker(names, report.Streams)
 	return report, cmp.Or(err, ctx.Err())
+}
+
+// isOvertaken reports whether retention is known to have removed records that must follow the standby's. A running
+// mirror then stops the standby, whereas it follows a trim.
+func (m *Mirror) isOvertaken(ctx context.Context, p pair) bool {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	for i := range logShards(p.src) {
+		src, _ := shardOf(p.src, i)
+		if dst, known := shardOf(p.dst, i); known && dst.OldestOffset < dst.NextOffset && dst.NextOffset < src.OldestOffset {
+			if bounds, err := m.Source.ReadBounds(ctx, sourceRef(p.src, i)); err == nil && bounds.Trimmed < bounds.Oldest {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // noteConfirmation adds the newest confirmation among the standby's shards. Earlier releases report none.

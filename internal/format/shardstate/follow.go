@@ -18,7 +18,7 @@ type Followed struct {
 	Point, Purged uint64
 	// No copied value has a tombstone below CopyCleaned that is still to be copied. The copy may lack those below CopyPurged.
 	CopyCleaned, CopyPurged uint64
-	// Missed is the end of the records that the source removed before the first page was copied.
+	// Missed is the end of the records that the source removed before they were copied.
 	Missed uint64
 }
 

@@ -184,11 +184,12 @@ func (req *logRequest) followBounds(ctx context.Context, e *catalog.Entry, s *ba
 	if b.Oldest <= end {
 		return storeFollowed(ctx, s, update, b.TrimHeaders)
 	}
-	if end > max(e.FirstOffsets[req.Shard], s.Tables().Followed().Missed) || b.Oldest-end > math.MaxUint32 {
+	hasRecords := end > max(e.FirstOffsets[req.Shard], s.Tables().Followed().Missed)
+	if hasRecords && b.Trimmed < b.Oldest || b.Oldest-end > math.MaxUint32 {
 		return req.overtaken(ctx, s, end, "records", b.Oldest)
 	}
-	// Retention continues between the creation of a standby and its first import. A placeholder that no reader can reach
-	// keeps the log contiguous.
+	// A trim removes records deliberately, and retention continues between the creation of a standby and its first import.
+	// A placeholder that no reader can reach keeps the log contiguous.
 	update.Missed = b.Oldest
 	if err := storeFollowed(ctx, s, update, b.TrimHeaders); err != nil {
 		return err
