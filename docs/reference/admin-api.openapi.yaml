@@ -331,6 +331,7 @@ paths:
     post:
       operationId: followLog
       summary: Let a standby remove what its source has removed
+      description: A standby that ends below `oldest` continues there if `trimmed` equals `oldest`, or if it has no records yet. Otherwise the request fails with the reason `overtaken`.
       parameters:
         - name: epoch
           in: query

@@ -19,7 +19,7 @@ const (
 	// These names sort after tableStream, which is therefore the first in a status.
 	pipelineInputs  = "work-inputs"
 	pipelineResults = "work-results"
-	resultsGroup   = "pipeline"
+	resultsGroup    = "pipeline"
 	// resultBytes makes the results arrive faster than slowLinkRate.
 	resultBytes = 2 << 10
 )
