@@ -75,6 +75,7 @@ func (req *logRequest) readCommitted(s *backend.Shard) (resp logResponse, end ui
 
 // readPage returns at least one of the records in [from, end), and up to the requested size. The first record may only
 // overlap the copy, so the second can exceed that size too, provided that the page can be imported.
+// If the request has no size, as in a backup, the page is the result of one read.
 func (req *logRequest) readPage(log backend.Archive, from, end uint64) (page []seglog.Record, marks seglog.CompactionMarks, _ error) {
 	maxBytes := cmp.Or(req.MaxBytes, logpage.TargetBytes)
 	for size, expanded := 0, 0; from < end && (len(page) < 2 || size < maxBytes); {
@@ -98,6 +99,9 @@ func (req *logRequest) readPage(log backend.Archive, from, end uint64) (page []s
 				return page, marks, nil
 			}
 			page, from = append(page, r), r.Next()
+		}
+		if req.MaxBytes == 0 {
+			break
 		}
 	}
 	return page, marks, nil
