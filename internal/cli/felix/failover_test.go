@@ -197,3 +197,15 @@ func TestPubReportsWhyItRetries(t *testing.T) {
 		}
 	})
 }
+
+func TestLeaderlessShardIsNotDescribedAsEmpty(t *testing.T) {
+	testkit.Long(t)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3)
+		runSimCommand(t, c, "stream create s --durability Quorum", 0)
+		c.Nodes()[1].Kill()
+		c.Nodes()[2].Kill()
+		time.Sleep(10 * time.Second)
+		runSimCommand(t, c, "stream describe s", 0, `unknown: Raft group \d+ has no leader`)
+	})
+}

@@ -107,7 +107,7 @@ func (a Backups) BeginRestore(ctx context.Context, req admin.RestoreRequest) (ad
 	if err != nil {
 		return admin.Stream{}, adminError(err)
 	}
-	return streamView(s), nil
+	return a.streamView(s), nil
 }
 
 // checkDatabaseStream rejects the restore of a Postgres stream that would not begin at its original
@@ -146,7 +146,7 @@ func (a Backups) FinishRestore(ctx context.Context, name admin.Name, req admin.F
 	case e.Restore == catalog.Restore{}:
 		return admin.Stream{}, notRestoringError(e)
 	case !e.Restore.Pending:
-		return streamView(s), nil
+		return a.streamView(s), nil
 	case len(req.NextOffsets) != int(e.Spec.Shards):
 		return admin.Stream{}, fatalError(admin.CodeInvalidRequest, "got %d next offsets for %d shards", len(req.NextOffsets), e.Spec.Shards)
 	}
@@ -159,7 +159,7 @@ func (a Backups) FinishRestore(ctx context.Context, name admin.Name, req admin.F
 	if err != nil {
 		return admin.Stream{}, adminError(err)
 	}
-	return streamView(s), nil
+	return a.streamView(s), nil
 }
 
 // newLogRequest validates a shard reference and returns the request for op on that shard's log.

@@ -80,20 +80,15 @@ func markNotReported(k *admin.Shard) {
 	k.Error, k.Reason = fmt.Sprintf("shard status is unknown: its broker %s did not report it", brokerOf(k)), reasonNotReported
 }
 
-// markUnopened describes the shards that this broker has yet to open as its peers do. They would otherwise look empty.
-func (a Streams) markUnopened(streams []admin.Stream) {
-	for i := range streams {
-		for j := range streams[i].Shards {
-			k := &streams[i].Shards[j]
-			if k.NextOffset != 0 || k.Error != "" || brokerOf(k) != a.Peers.Node {
-				continue
-			}
-			if st := a.Registry.Status(route.Key{Incarnation: streams[i].Incarnation, Shard: k.Shard}); st.Shard == nil {
-				markNotReported(k)
-			} else if st.Shard.Mark() != 0 { // it has opened meanwhile
-				describeShard(k, &st)
-			}
-		}
+// markUnknown marks a shard whose offsets no broker will report, because it would otherwise look empty. queryStatus
+// marks the shards of other brokers.
+func (s *Peers) markUnknown(k *admin.Shard, open bool) {
+	switch {
+	case k.Error != "" || k.NextOffset != 0:
+	case k.Group != 0 && k.Leader == "":
+		k.Error, k.Reason = fmt.Sprintf("shard status is unknown: Raft group %d has no leader", k.Group), reasonNotReported
+	case !open && brokerOf(k) == s.Node:
+		markNotReported(k)
 	}
 }
 

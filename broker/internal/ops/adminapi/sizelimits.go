@@ -91,7 +91,7 @@ func (a Streams) LowerShardLimits(ctx context.Context) error {
 	var views []admin.Stream
 	for _, s := range a.Registry.List() {
 		if e := s.Entry; e.Spec.ShardBytes != 0 && !e.Deleting && !e.Restore.Pending && !e.Mirror.Standby {
-			entries, views = append(entries, e), append(views, streamView(s))
+			entries, views = append(entries, e), append(views, a.streamView(s))
 		}
 	}
 	if len(views) == 0 {

@@ -64,7 +64,6 @@ func (a Streams) lookup(name catalog.Name) (*registry.Stream, error) {
 func (a Streams) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 	if a.Peers != nil {
 		markLost(a.Peers.Cluster.State(), streams)
-		a.markUnopened(streams)
 		a.Peers.fillRemoteStatus(ctx, streams)
 	}
 }
@@ -78,7 +77,7 @@ func (a Streams) view(ctx context.Context, s *registry.Stream) admin.Stream {
 
 // leadersView is like view, but omits the subscriptions of remote followers.
 func (a Streams) leadersView(ctx context.Context, s *registry.Stream) admin.Stream {
-	out := []admin.Stream{streamView(s)}
+	out := []admin.Stream{a.streamView(s)}
 	a.fillRemoteStatus(ctx, out)
 	return out[0]
 }
@@ -100,7 +99,7 @@ func (a Streams) Streams(ctx context.Context) ([]admin.Stream, error) {
 	all := a.Registry.List()
 	out := make([]admin.Stream, 0, len(all))
 	for _, v := range all {
-		out = append(out, streamView(v))
+		out = append(out, a.streamView(v))
 	}
 	a.fillRemoteStatus(ctx, out)
 	a.addFollowerCounts(ctx, out)
@@ -122,7 +121,7 @@ func (a Streams) CreateStream(ctx context.Context, spec admin.StreamSpec, reques
 		return admin.Stream{}, false, adminError(err)
 	}
 	if created {
-		out := streamView(v)
+		out := a.streamView(v)
 		out.Warnings = append(a.sharedRecordsWarnings(&v.Entry.Spec), a.replicationWarnings(&v.Entry.Spec, defaulted)...)
 		return out, true, nil
 	}
@@ -174,7 +173,8 @@ func (a Streams) DeleteStreamIf(ctx context.Context, name admin.Name, only admin
 	return adminError(err)
 }
 
-func streamView(s *registry.Stream) admin.Stream {
+// streamView describes a stream from the state of this broker alone.
+func (a Streams) streamView(s *registry.Stream) admin.Stream {
 	e := s.Entry
 	out := admin.Stream{Spec: admin.SpecOf(e.Spec), Incarnation: e.Incarnation, CreatedAt: e.CreatedAt, Shards: make([]admin.Shard, e.Spec.Shards)}
 	out.Spec.Owner, out.Restore = admin.Owner(e.Owner), admin.Restore(e.Restore)
@@ -198,6 +198,9 @@ func streamView(s *registry.Stream) admin.Stream {
 		describeShard(k, &st)
 		if (st.Shard == nil || e.Restore.Pending) && k.Error == "" && s.Rejection != nil {
 			k.Error = s.Rejection.Message
+		}
+		if a.Peers != nil {
+			a.Peers.markUnknown(k, st.Shard != nil)
 		}
 	}
 	return out
