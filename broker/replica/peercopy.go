@@ -25,33 +25,33 @@ type peerCopy struct {
 func (c *peerCopy) startsOver() bool { return c.rebuild && c.staged == nil || c.next() < c.oldest }
 
 func (c *peerCopy) Fetch(ctx context.Context) (none logpage.Fetched, _ error) {
-	if c.s.dropped.Load() {
-		return none, ErrNoShard
+	for !c.s.dropped.Load() {
+		at := c.next()
+		if c.startsOver() {
+			at = c.oldest
+		}
+		p, err := c.requestPage(ctx, c.conn, at)
+		switch {
+		case err != nil:
+			return none, err
+		case p.status == statusNoShard && c.applied != 0 && p.next >= c.applied:
+			return logpage.Fetched{From: c.upTo, Skip: true}, nil // a later Raft entry drops the shard, so its records are not needed
+		case p.next < c.upTo: // the peer lacks the records too
+			return none, errNoRecords
+		case p.status == statusTooOld && p.oldest > at:
+			c.oldest = p.oldest // the reset waits for a response with records or the shard's newest time
+			continue
+		case p.status != statusOK:
+			return none, errNoRecords
+		}
+		c.newestMicros = p.cutPlaceholder(at)
+		if len(p.records) == 0 && at < c.upTo {
+			return none, errNoRecords
+		}
+		c.peerEnd = p.next
+		return logpage.Fetched{From: at, Records: p.records, Marks: p.marks}, nil
 	}
-	at := c.next()
-	if c.startsOver() {
-		at = c.oldest
-	}
-	p, err := c.requestPage(ctx, c.conn, at)
-	switch {
-	case err != nil:
-		return none, err
-	case p.status == statusNoShard && c.applied != 0 && p.next >= c.applied:
-		return logpage.Fetched{From: c.upTo, Skip: true}, nil // a later Raft entry drops the shard, so its records are not needed
-	case p.next < c.upTo: // the peer lacks the records too
-		return none, errNoRecords
-	case p.status == statusTooOld && p.oldest > at:
-		c.oldest = p.oldest // the reset waits for a response with records or the shard's newest time
-		return c.Fetch(ctx)
-	case p.status != statusOK:
-		return none, errNoRecords
-	}
-	c.newestMicros = p.cutPlaceholder(at)
-	if len(p.records) == 0 && at < c.upTo {
-		return none, errNoRecords
-	}
-	c.peerEnd = p.next
-	return logpage.Fetched{From: at, Records: p.records, Marks: p.marks}, nil
+	return none, ErrNoShard
 }
 
 func (c *peerCopy) SkipTo(offset uint64) error { return c.reset(offset) }
