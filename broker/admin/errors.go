@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"felix.dev/felix/broker/auth"
@@ -96,10 +95,10 @@ const (
 	reasonTLSRequired  = "tls_required" // set only by the client
 )
 
-// markUnknownField adds the reason to an error about a request's unknown field, for which encoding/json has no error
-// type. The client calls it too, because releases up to 0.4.0 send no reason.
+// markUnknownField adds the reason to an error about a request's unknown field. The client calls it too, because
+// releases up to 0.4.0 send no reason.
 func markUnknownField(e *Error) *Error {
-	if e.Detail == nil && strings.HasPrefix(e.Message, "body: json: unknown field") {
+	if e.Detail == nil && oldbroker.UnknownField(e.Message) != "" {
 		e.Detail = &Detail{Reason: reasonUnknownField}
 	}
 	return e
