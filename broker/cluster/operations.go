@@ -182,10 +182,13 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 	if !ok {
 		return permanentError(CodeNotFound, "there is no group %d", op.Group)
 	}
+	_, knownSource := st.Broker(op.From)
 	b, ok := st.Broker(op.To)
 	switch {
 	case op.From == op.To:
 		return permanentError(CodeInvalid, "source and destination are the same broker")
+	case !knownSource && !slices.Contains(g.Target, op.From):
+		return noBrokerError(op.From)
 	case !ok:
 		return noBrokerError(op.To)
 	case b.Draining:

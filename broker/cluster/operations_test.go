@@ -53,6 +53,7 @@ func TestMoveAndTransfer(t *testing.T) {
 		}{
 			{9, from, to, CodeNotFound},
 			{1, to, "x", CodeNotFound},
+			{1, "x", to, CodeNotFound},
 			{1, to, to, CodeInvalid},
 			{1, from, from, CodeInvalid},
 		} {
