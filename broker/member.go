@@ -261,13 +261,33 @@ func (m *member) watchCluster(ctx context.Context) {
 		case <-changed:
 		case <-m.cluster.Done():
 			if err := m.cluster.Err(); err != nil {
-				m.b.fail(err)
+				m.b.fail(m.markDecommissioned(err))
 			}
 			return
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// decommissionedError is the error of a running broker that was drained and then removed.
+type decommissionedError struct{ error }
+
+func (e decommissionedError) Unwrap() error { return e.error }
+
+// Decommissioned tells `felix serve` that the broker has stopped as requested.
+func (decommissionedError) Decommissioned() {}
+
+// markDecommissioned wraps err if it reports a planned removal. A fenced or replaced broker has failed instead. So has
+// one with cluster.rejoin, which its supervisor must restart.
+func (m *member) markDecommissioned(err error) error {
+	if !errors.Is(err, cluster.ErrRemoved) || m.b.cfg.Cluster.Rejoin {
+		return err
+	}
+	if b, listed := m.cluster.State().Broker(m.self.Node); listed && (b.Instance != m.self.Instance || !b.Draining) {
+		return err
+	}
+	return decommissionedError{err}
 }
 
 // measure implements cluster.Config.Measure.

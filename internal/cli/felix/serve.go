@@ -204,7 +204,12 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 	case <-ctx.Done():
 		cfg.Log.Info("broker is shutting down")
 	case err = <-exited:
-		cfg.Log.Error("broker failed", slog.Any("error", err))
+		if errors.As(err, new(interface{ Decommissioned() })) {
+			cfg.Log.Info("broker is shutting down", slog.Any("reason", err))
+			err = nil
+		} else {
+			cfg.Log.Error("broker failed", slog.Any("error", err))
+		}
 	}
 	timeout := cmp.Or(time.Duration(cfg.ShutdownTimeout), 15*time.Second)
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
