@@ -1,7 +1,10 @@
 package transport
 
 import (
+	"crypto/tls"
 	"errors"
+	"slices"
+	"strings"
 
 	"github.com/quic-go/quic-go"
 )
@@ -27,4 +30,16 @@ func IsConnectionLimit(err error) bool {
 // IsRefused reports whether err contains QUIC's CONNECTION_REFUSED, which has no reason.
 func IsRefused(err error) bool {
 	return errors.Is(err, &quic.TransportError{Remote: true, ErrorCode: quic.ConnectionRefused})
+}
+
+// certificateAlerts are bad_certificate, certificate_expired, unknown_ca and certificate_required.
+var certificateAlerts = []tls.AlertError{42, 45, 48, 116}
+
+// IsCertificateRejected reports whether err contains the TLS alert of a server that lacks a valid client certificate.
+func IsCertificateRejected(err error) bool {
+	const firstCryptoError = 0x100 // QUIC adds the alert to this code
+	return err != nil && slices.ContainsFunc(certificateAlerts, func(alert tls.AlertError) bool {
+		return errors.Is(err, &quic.TransportError{Remote: true, ErrorCode: firstCryptoError + quic.TransportErrorCode(alert)}) ||
+			strings.Contains(err.Error(), "remote error: "+alert.Error()) // over TCP, crypto/tls exports no type for a received alert
+	})
 }

@@ -250,6 +250,8 @@ func remedy(err error) string {
 		return "follow it with 'felix stream describe'"
 	case errors.As(err, &certificate), errors.As(err, &hostname):
 		return "check --ca-file and --server-name"
+	case transport.IsCertificateRejected(err):
+		return "the server requires a valid client certificate, so check --cert-file and --key-file"
 	case errors.As(err, &lookup) && lookup.IsNotFound:
 		return "check the host name"
 	case errors.As(err, new(cacheError)) && cacheRemedy(err) != "":
