@@ -69,7 +69,7 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 		return fmt.Errorf("export: %w", err)
 	}
 	defer dir.Close()
-	shards, err := o.selectShards(dir.Shards)
+	shards, err := o.selectShards(dir)
 	if err != nil {
 		return fmt.Errorf("export: %w", err)
 	}
@@ -119,8 +119,8 @@ func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *of
 }
 
 // selectShards returns the requested shards of exactly one incarnation.
-func (o *exportOptions) selectShards(all []offline.Shard) ([]offline.Shard, error) {
-	shards := slices.DeleteFunc(slices.Clone(all), func(s offline.Shard) bool {
+func (o *exportOptions) selectShards(dir *offline.DataDir) ([]offline.Shard, error) {
+	shards := slices.DeleteFunc(slices.Clone(dir.Shards), func(s offline.Shard) bool {
 		return s.Name.Stream != o.name.Stream || s.Name.Namespace != o.name.Namespace ||
 			o.name.Tenant != "" && s.Name.Tenant != o.name.Tenant || o.incarnation != "" && s.Incarnation != o.incarnation
 	})
@@ -136,7 +136,12 @@ func (o *exportOptions) selectShards(all []offline.Shard) ([]offline.Shard, erro
 	}
 	shards = slices.DeleteFunc(shards, func(s offline.Shard) bool { return o.shard != -1 && int(s.Index) != o.shard })
 	if len(shards) == 0 {
-		return nil, fmt.Errorf("%s has no matching log of stream %q; list its logs with 'felix inspect'", o.data, formatStream(o.name.Namespace, o.name.Stream))
+		stream := formatStream(o.name.Namespace, o.name.Stream)
+		if group, ok := dir.DivergedGroup(); ok {
+			return nil, fmt.Errorf("%s is a quarantined replica of Raft group %d, and has no matching log of stream %q; "+
+				"use the directory of the shard's GROUP in 'felix stream describe'", o.data, group, stream)
+		}
+		return nil, fmt.Errorf("%s has no matching log of stream %q; list its logs with 'felix inspect'", o.data, stream)
 	}
 	return shards, nil
 }

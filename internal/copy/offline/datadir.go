@@ -170,6 +170,16 @@ func (d *DataDir) readCatalog(hasLogs bool) *catalog.State {
 	return c.State()
 }
 
+// DivergedGroup returns the Raft group of a quarantined replica, or false if the directory is not one.
+func (d *DataDir) DivergedGroup() (uint32, bool) {
+	var record struct {
+		Group uint32 `json:"group"`
+	}
+	data, err := vfs.ReadFile(vfs.OS, filepath.Join(d.root, "diverged.json"))
+	ok := err == nil && json.Unmarshal(data, &record) == nil
+	return record.Group, ok
+}
+
 // Entry returns the catalog entry of a shard's stream, or nil if the directory has no readable catalog that lists the shard.
 func (d *DataDir) Entry(s *Shard) *catalog.Entry {
 	state := d.catalog
