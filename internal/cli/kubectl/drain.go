@@ -64,6 +64,8 @@ type clusterView struct {
 	broker  *v1alpha1.FelixBroker
 	clients *adminClients
 	cluster *admin.ClusterStatus
+	// brokerFlag is " --broker NAME" if the command named the FelixBroker, because a suggested command must name it too.
+	brokerFlag string
 }
 
 // withCluster connects to a FelixBroker's brokers, reads the cluster status and passes both to the callback.
@@ -73,8 +75,9 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 		return err
 	}
 	var args []string
+	var brokerFlag string
 	if name != "" {
-		args = []string{name}
+		args, brokerFlag = []string{name}, " --broker "+name
 	}
 	b, err := selectBroker(ctx, api, args)
 	if err != nil {
@@ -93,7 +96,7 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 	if err != nil {
 		return err
 	}
-	return do(ctx, &clusterView{api, b, q, c})
+	return do(ctx, &clusterView{api, b, q, c, brokerFlag})
 }
 
 func (a *app) undrain(ctx context.Context, v *clusterView, m *admin.ClusterBroker) error {
@@ -128,7 +131,7 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 	}
 	if err := v.clients.tryEach(ctx, clusterops.Drain(m.Node)); err != nil {
 		if ctx.Err() != nil {
-			return partialErrorf(err, "the drain may continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
+			return partialErrorf(err, "the drain may continue in the background; to cancel it, run 'kubectl felix drain %s --undo%s'", decide.PodOf(v.broker, m.Node), v.brokerFlag)
 		}
 		return err
 	}
@@ -149,9 +152,9 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 		return progress, done, nil
 	})
 	if err != nil {
-		return partialErrorf(err, "the drain will continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
+		return partialErrorf(err, "the drain will continue in the background; to cancel it, run 'kubectl felix drain %s --undo%s'", decide.PodOf(v.broker, m.Node), v.brokerFlag)
 	}
-	fmt.Fprintf(a.env.Stdout, "drained %s; to return it to service, run 'kubectl felix drain %s --undo'\n", m.Node, decide.PodOf(v.broker, m.Node))
+	fmt.Fprintf(a.env.Stdout, "drained %s; to return it to service, run 'kubectl felix drain %s --undo%s'\n", m.Node, decide.PodOf(v.broker, m.Node), v.brokerFlag)
 	return nil
 }
 

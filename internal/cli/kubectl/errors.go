@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/kubectl/decide"
 	"felix.dev/felix/internal/cli/kubectl/kube"
 	"felix.dev/felix/internal/cli/kubectl/show"
 	"felix.dev/felix/internal/text/usertext"
@@ -42,6 +43,9 @@ func (e *statusError) Error() string { return fmt.Sprintf("exit status %d", e.st
 func printError(ctx context.Context, w io.Writer, cmd *cobra.Command, err error) int {
 	var status *statusError
 	var usage *usageError
+	if r, ok := errors.AsType[*decide.Refusal](err); ok && r.Remedy == decide.NameOneBroker && cmd.Flags().Lookup("broker") != nil {
+		err = &decide.Refusal{Reason: r.Reason, Remedy: "specify one with --broker"} // the arguments name something else
+	}
 	switch {
 	case err == nil:
 		return exitOK

@@ -71,8 +71,6 @@ Interrupting the command does not stop the operator. Use --cancel to withdraw th
 	return cmd
 }
 
-const replacementContinues = "the operator keeps the request; to withdraw it, run 'kubectl felix replace-volume --cancel'"
-
 // requestReplacements checks all PVCs before it annotates the first one.
 func (a *app) requestReplacements(ctx context.Context, v *clusterView, claims []corev1.PersistentVolumeClaim, yes bool) error {
 	if class := v.broker.Spec.Storage.StorageClassName; class != nil && *class != "" && v.api.LacksStorageClass(ctx, *class) {
@@ -112,7 +110,7 @@ func (a *app) awaitReplacements(ctx context.Context, v *clusterView, old []corev
 		return err
 	}
 	if err != nil {
-		return partialErrorf(err, replacementContinues)
+		return partialErrorf(err, "the operator keeps the request; to withdraw it, run 'kubectl felix replace-volume --cancel%s'", v.brokerFlag)
 	}
 	fmt.Fprintln(a.env.Stdout, "the volumes are replaced and the brokers are healthy")
 	return nil

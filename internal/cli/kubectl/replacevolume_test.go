@@ -59,3 +59,13 @@ func TestReplaceVolumeRefusesBeforeAnyChange(t *testing.T) {
 	}
 	newTestEnv(t).fails("felix-7 is not one of the 3 pods", "replace-volume", "felix-0", "felix-7")
 }
+
+func TestRemediesNameTheBrokerFlagIfThereAreSeveralClusters(t *testing.T) {
+	w, other := newTestEnv(t), broker()
+	other.Name = "other"
+	w.put(other)
+	for _, args := range [][]string{{"replace-volume", "felix-0"}, {"replace-volume", "--cancel"}, {"drain", "felix-0"}} {
+		w.fails("felix, other; specify one with --broker", args...)
+	}
+	w.fails("replace-volume --cancel --broker felix'", "replace-volume", "felix-0", "--broker", "felix", "--timeout", "10ms")
+}

@@ -8,6 +8,9 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
+// NameOneBroker is the remedy if a namespace has several FelixBrokers.
+const NameOneBroker = "specify one by name"
+
 // OnlyBroker returns the only FelixBroker of a namespace, or a *Refusal if there is none or more than one.
 func OnlyBroker(all []v1alpha1.FelixBroker, namespace string) (*v1alpha1.FelixBroker, error) {
 	switch len(all) {
@@ -21,7 +24,7 @@ func OnlyBroker(all []v1alpha1.FelixBroker, namespace string) (*v1alpha1.FelixBr
 		names = append(names, all[i].Name)
 	}
 	slices.Sort(names)
-	return nil, refuse("specify one by name", "there are several FelixBrokers in namespace %s: %s", namespace, strings.Join(names, ", "))
+	return nil, refuse(NameOneBroker, "there are several FelixBrokers in namespace %s: %s", namespace, strings.Join(names, ", "))
 }
 
 // Member returns the cluster member with the given pod name or node ID, or a *Refusal if there is none.
