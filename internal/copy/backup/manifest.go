@@ -55,6 +55,8 @@ type notes struct {
 	// backups of earlier releases, which copied each shard independently.
 	CutFrom time.Time `json:"cut_from,omitzero"`
 	CutTo   time.Time `json:"cut_to,omitzero"`
+	// TrimmedRecords counts the records in reused chunks that precede their shard's first offset, and are not restored.
+	TrimmedRecords uint64 `json:"trimmed_records,omitempty"`
 }
 
 type streamNotes struct {
@@ -202,12 +204,20 @@ func (s *Summary) add(c chunk) {
 	s.Bytes += c.Bytes
 }
 
+// complete adds the data of m that is not in its streams. It must be called after all chunks have been added.
+func (s *Summary) complete(m *manifest) {
+	if s.Created = m.Created; m.notes != nil {
+		s.Records -= min(s.Records, m.notes.TrimmedRecords)
+	}
+}
+
 func (m *manifest) summary() Summary {
-	sum := Summary{ID: m.ID, Created: m.Created, Streams: len(m.Streams)}
+	sum := Summary{ID: m.ID, Streams: len(m.Streams)}
 	for i := range m.Streams {
 		for c := range m.Streams[i].chunks() {
 			sum.add(c)
 		}
 	}
+	sum.complete(m)
 	return sum
 }

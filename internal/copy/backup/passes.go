@@ -71,7 +71,7 @@ func (c *backupRun) copyStreams(ctx context.Context, m *manifest) error {
 	if cut := time.UnixMicro(c.cutMicros).UTC(); cut.After(m.notes.CutTo) { // a broker's clock is ahead
 		m.notes.CutTo = cut
 	}
-	for _, pass := range []func(*shardCopy, context.Context) error{(*shardCopy).copyToCut, (*shardCopy).copyState} {
+	for _, pass := range []func(*shardCopy, context.Context) error{(*shardCopy).copyToCut, (*shardCopy).copyState, (*shardCopy).countTrimmed} {
 		if err := c.eachShard(ctx, pass); err != nil {
 			return err
 		}
@@ -89,6 +89,7 @@ func (c *backupRun) describeStreams(m *manifest) {
 		}
 		for _, w := range s.copies {
 			s.Shards = append(s.Shards, w.result)
+			m.notes.TrimmedRecords += w.trimmed
 		}
 		m.Streams, m.notes.Streams[s.Incarnation] = append(m.Streams, s.streamBackup), s.notes
 	}

@@ -40,6 +40,7 @@ type shardCopy struct {
 	groups       []object    // set by copyGroups
 	cache        shardBackup // set by copyCache
 	tableAtMark  shardTable  // set by copyToMark
+	trimmed      uint64      // set by countTrimmed
 }
 
 func (w *shardCopy) notice(ctx context.Context, text string) {
@@ -217,6 +218,29 @@ func (w *shardCopy) reusePrevious(ctx context.Context) (unchanged bool, err erro
 	}
 	w.result = shardBackup{First: first, Next: chunks[len(chunks)-1].Next, Tail: old.Tail, Chunks: chunks, Compaction: old.Compaction}
 	return w.result.Next == p.next, nil
+}
+
+// countTrimmed counts the records of the first chunk that precede the shard's first offset.
+func (w *shardCopy) countTrimmed(ctx context.Context) error {
+	first := w.result.First
+	if w.result.chunksStart() >= first {
+		return nil
+	}
+	c := w.result.Chunks[0]
+	if c.Records == c.Next-c.First { // every offset has a record, so the chunk need not be downloaded
+		w.trimmed = first - c.First
+		return nil
+	}
+	records, err := w.readChunk(ctx, c)
+	if isUnusable(err) { // possible only with NoVerify
+		w.notice(ctx, fmt.Sprintf("cannot be restored; repeat the backup without --no-verify: %v", err))
+		return nil
+	}
+	if err == nil {
+		records, err = seglog.RecordsFrom(records, first)
+	}
+	w.trimmed = c.Records - min(c.Records, uint64(countEvents(records...)))
+	return err
 }
 
 // tailDigest identifies the last offset of a record by its position, time and payload. It does not

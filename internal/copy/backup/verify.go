@@ -40,7 +40,7 @@ func (r *Repository) List(ctx context.Context) ([]Summary, error) {
 		if err != nil {
 			return Summary{ID: id}, err
 		}
-		sum.Created = m.Created
+		sum.complete(m)
 		return sum, streamProblem
 	})
 }
