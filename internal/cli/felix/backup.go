@@ -1,7 +1,6 @@
 package felix
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -138,7 +137,7 @@ corrupt one again. An interrupted backup is not listed.`,
 		return result, err
 	}, func(c backup.Created, format string) error {
 		if c.Streams == 0 {
-			fmt.Fprintln(a.env.Stderr, a.style().Warn("the backup is empty: there are no streams that your token can see"))
+			fmt.Fprintln(a.env.Stderr, a.style().Warn("the backup is empty: there are no streams that your token can see; it needs permission stream.subscribe on them"))
 		}
 		return printAs(a.env.Stdout, format, c, func() *term.Table {
 			t := term.NewTable("BACKUP", ">STREAMS", ">RECORDS", ">SIZE", ">UPLOADED")
@@ -190,10 +189,21 @@ func (a *app) printBackups(backups []backup.Summary, format, good string) error 
 	return printAs(a.env.Stdout, format, backups, func() *term.Table {
 		t := term.NewTable("BACKUP", ">STREAMS", ">RECORDS", ">SIZE", "STATUS")
 		for _, b := range backups {
-			t.Row(b.ID, b.Streams, b.Records, term.Bytes(uint64(b.Bytes)), cmp.Or(b.Error, good))
+			t.Row(b.ID, b.Streams, b.Records, term.Bytes(uint64(b.Bytes)), backupStatus(b, good))
 		}
 		return t
 	})
+}
+
+// backupStatus returns good, unless the backup is unusable or lacks data.
+func backupStatus(b backup.Summary, good string) string {
+	switch {
+	case b.Error != "":
+		return b.Error
+	case b.Streams == 0:
+		return "empty: no streams"
+	}
+	return good
 }
 
 func (a *app) backupPruneCommand() *cobra.Command {

@@ -18,6 +18,18 @@ func (g selectedGroup) hasKafkaPrefix() bool {
 	return strings.HasPrefix(g.name, admin.KafkaGroupPrefix)
 }
 
+// checkNewName rejects a name with the prefix of Kafka groups, unless a native group already has that name.
+func (g selectedGroup) checkNewName(ctx context.Context) error {
+	if !g.hasKafkaPrefix() {
+		return nil
+	}
+	err := g.requireExists(ctx)
+	if errors.Is(err, errKafkaGroup) {
+		return fmt.Errorf("create group %q: the prefix %q is reserved for Kafka groups, which Kafka clients create; choose another name", g.name, admin.KafkaGroupPrefix)
+	}
+	return err
+}
+
 // findForDescribe returns the Kafka group with the selected name, whose prefix is optional, or nil if the name selects a
 // native group. A name with the prefix is first looked up in the list, which does not wait for unavailable shards.
 func (g selectedGroup) findForDescribe(ctx context.Context) (*admin.ConsumerGroup, error) {

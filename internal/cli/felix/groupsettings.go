@@ -100,6 +100,9 @@ retry or ordering flags that you specify.`,
 	flags := addGroupSettingFlags(cmd, true)
 	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
 		start, err := g.parsePosition(*from)
+		if err == nil {
+			err = g.checkNewName(ctx)
+		}
 		if err != nil {
 			return err
 		}
