@@ -128,7 +128,7 @@ func (e *CursorError) Error() string {
 	if e.Reason == wire.CursorInFuture {
 		return fmt.Sprintf("felix: offset %d is past the end of the stream; subscribe at offset %d or earlier", e.Requested, e.Available)
 	}
-	return fmt.Sprintf("felix: offset %d is no longer retained (%s); subscribe at offset %d or later", e.Requested, e.Reason, e.Available)
+	return fmt.Sprintf("felix: offset %d is no longer retained, or was lost in a restore or recovery (%s); subscribe at offset %d or later", e.Requested, e.Reason, e.Available)
 }
 
 // LaggedError reports that the broker disconnected a slow subscriber. It ends a subscription that has

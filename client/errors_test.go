@@ -31,7 +31,7 @@ func TestErrorTexts(t *testing.T) {
 		{unknownOutcome(rejection), unknown + rejected},
 		{unknownOutcome(afterRejection(cause, rejection)), unknown + "idle timeout; last response: " + rejected},
 		{unknownOutcome((&publishQueue{lastErr: rejection}).withLastFailure(cause)), unknown + "idle timeout; last failure: " + rejected},
-		{&CursorError{Reason: "too_old", Requested: 3, Available: 7}, "felix: offset 3 is no longer retained (too_old); subscribe at offset 7 or later"},
+		{&CursorError{Reason: "too_old", Requested: 3, Available: 7}, "felix: offset 3 is no longer retained, or was lost in a restore or recovery (too_old); subscribe at offset 7 or later"},
 		{&CursorError{Reason: "in_future", Requested: 9, Available: 7}, "felix: offset 9 is past the end of the stream; subscribe at offset 7 or earlier"},
 		{&LaggedError{ResumeFrom: 5}, "felix: the broker disconnected the subscriber because it was too slow; subscribe again at offset 5"},
 		{&LostError{Position: 5, Resumable: true, Err: cause, cache: true}, "felix: watch lost: idle timeout"},
