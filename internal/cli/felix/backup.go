@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -202,6 +203,13 @@ func backupStatus(b backup.Summary, good string) string {
 		return b.Error
 	case b.Streams == 0:
 		return "empty: no streams"
+	case len(b.Partial) > 0:
+		first := slices.Min(slices.Collect(maps.Keys(b.Partial)))
+		status := fmt.Sprintf("partial: %s (%s)", first, b.Partial[first])
+		if len(b.Partial) > 1 {
+			status += fmt.Sprintf(" and %d more", len(b.Partial)-1)
+		}
+		return status
 	}
 	return good
 }
@@ -212,7 +220,8 @@ func (a *app) backupPruneCommand() *cobra.Command {
 		Use:   "prune TARGET",
 		Short: "Delete old backups",
 		Long: `Delete the backups that match neither --keep nor --keep-within, and the data that no remaining backup uses. The newest
-backup and the newest one with records that passes verification are always retained.
+backup and the newest one with records that passes verification are always retained. So is a stream's newest complete
+copy, if the newer backups took the stream from an incomplete standby or during a drill.
 
 A backup is also retained if it has the last copy of a stream that may still exist: one that later backups exclude or
 cannot see, or one of another deployment. The backups of a deleted stream expire only after a later backup has
@@ -241,6 +250,10 @@ other stream that still exists. To delete such backups, use --delete-last-copies
 		for _, id := range slices.Backward(p.Kept) {
 			if names := p.LastCopies[id]; len(names) > 0 {
 				fmt.Fprintf(a.env.Stderr, "backup %s is retained because it has the last copy of %s, such as %s; to delete it, use --delete-last-copies\n",
+					id, term.Plural(len(names), "stream"), names[0])
+			}
+			if names := p.CompleteCopies[id]; len(names) > 0 {
+				fmt.Fprintf(a.env.Stderr, "backup %s is retained because newer backups have only partial copies of %s, such as %s\n",
 					id, term.Plural(len(names), "stream"), names[0])
 			}
 		}

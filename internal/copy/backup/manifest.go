@@ -70,6 +70,8 @@ type streamNotes struct {
 	Groups map[string]uint64 `json:"groups,omitempty"`
 	// LargestShardBytes is set if the shards were allowed to exceed their equal shares of the size limit.
 	LargestShardBytes int64 `json:"largest_shard_bytes,omitempty"`
+	// Partial is set if the stream was not a complete copy of its source at some time during the backup.
+	Partial Partial `json:"partial,omitempty"`
 }
 
 type streamBackup struct {
@@ -195,6 +197,8 @@ type Summary struct {
 	Streams int       `json:"streams"`
 	Records uint64    `json:"records"`
 	Bytes   int64     `json:"bytes"`
+	// Partial has the streams whose copies may lack acknowledged records, by name.
+	Partial map[string]Partial `json:"partial,omitempty"`
 	// Error is the reason that the backup cannot be restored, or empty if no problem was found.
 	Error string `json:"error,omitempty"`
 }
@@ -204,20 +208,30 @@ func (s *Summary) add(c chunk) {
 	s.Bytes += c.Bytes
 }
 
-// complete adds the data of m that is not in its streams. It must be called after all chunks have been added.
-func (s *Summary) complete(m *manifest) {
+// finish adds the time and the notes of m, after all chunks have been added. names has the streams by incarnation.
+func (s *Summary) finish(m *manifest, names map[string]string) {
 	if s.Created = m.Created; m.notes != nil {
 		s.Records -= min(s.Records, m.notes.TrimmedRecords)
+	}
+	for incarnation, name := range names {
+		if reason := m.partial(incarnation); reason != "" {
+			if s.Partial == nil {
+				s.Partial = make(map[string]Partial)
+			}
+			s.Partial[name] = reason
+		}
 	}
 }
 
 func (m *manifest) summary() Summary {
 	sum := Summary{ID: m.ID, Streams: len(m.Streams)}
+	names := make(map[string]string, len(m.Streams))
 	for i := range m.Streams {
+		names[m.Streams[i].Incarnation] = m.Streams[i].Spec.String()
 		for c := range m.Streams[i].chunks() {
 			sum.add(c)
 		}
 	}
-	sum.complete(m)
+	sum.finish(m, names)
 	return sum
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,6 +76,9 @@ func (c *backupRun) copyStreams(ctx context.Context, m *manifest) error {
 		if err := c.eachShard(ctx, pass); err != nil {
 			return err
 		}
+	}
+	if err := c.markPartial(ctx); err != nil {
+		return err
 	}
 	c.describeStreams(m)
 	return nil
@@ -155,7 +159,7 @@ func (c *backupRun) addStreams(streams []admin.Stream) {
 		for _, placement := range st.Placements {
 			s.notes.Placement |= placement.Flags
 		}
-		s.standby = st.Mirror.Standby
+		s.standby, s.notes.Partial = st.Mirror.Standby, cmp.Or(partialOf(&st.Mirror), s.notes.Partial)
 		s.notes.LargestShardBytes = max(s.notes.LargestShardBytes, largestShardBytes(st))
 		for j := range st.Shards {
 			s.Highest = max(s.Highest, st.Shards[j].NextOffset)

@@ -11,7 +11,8 @@ import (
 
 // PruneOptions selects the backups to retain: the Keep newest backups and all those younger than KeepWithin. Prune also
 // always retains the newest backup and the newest backup with records that passes verification. It retains the last
-// copy of a stream too, unless DeleteLastCopies is set or a later backup recorded that the stream was deleted.
+// copy of a stream too, unless DeleteLastCopies is set or a later backup recorded that the stream was deleted. It
+// always retains a stream's newest complete copy if the newer copies are partial.
 type PruneOptions struct {
 	Keep             int
 	KeepWithin       time.Duration
@@ -27,6 +28,9 @@ type Pruned struct {
 	// LastCopies lists the backups that were retained only because they contain the last copy of a stream. It maps each
 	// backup's id to the names of those streams.
 	LastCopies map[string][]string `json:"last_copies,omitempty"`
+	// CompleteCopies lists the backups that were retained because the newer backups have only partial copies of a stream.
+	// It maps each backup's id to the names of those streams.
+	CompleteCopies map[string][]string `json:"complete_copies,omitempty"`
 	// Deferred is set if unused chunks were not deleted because a backup is in progress.
 	Deferred bool `json:"deferred,omitempty"`
 }
@@ -82,9 +86,10 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned
 	}
 	policy := prunePlanner{
 		PruneOptions: o, now: r.Now(), covered: make(map[string]bool),
-		plan: Pruned{Kept: []string{}, Deleted: []string{}, LastCopies: make(map[string][]string)},
+		plan: Pruned{Kept: []string{}, Deleted: []string{}, LastCopies: make(map[string][]string), CompleteCopies: make(map[string][]string)},
 	}
 	check := replacementCheck{Repository: r, stored: stored, intact: make([]bool, len(stored.chunks))}
+	complete := completeCopies{found: make(map[string]bool), deleted: make(map[string]bool)}
 	used := make([]bool, len(stored.chunks))
 	for _, id := range ids {
 		b, err := r.readUsage(ctx, id, stored)
@@ -92,12 +97,21 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned
 			return plan, nil, fmt.Errorf("nothing was deleted, because the chunks of one backup are unknown: %w", err)
 		}
 		keep := policy.retains(b)
+		if names := complete.neededFrom(b); len(names) > 0 {
+			if !keep {
+				policy.plan.CompleteCopies[id], keep = names, true
+			}
+			if b.isUseful() {
+				check.replacement = b // older copies are deleted only if this one passes verification
+			}
+		}
 		if b.isUseful() {
 			if keep, err = check.retains(ctx, b, keep); err != nil {
 				return plan, nil, fmt.Errorf("nothing was deleted, because the newest backup could not be verified: %w", err)
 			}
 		}
-		if policy.decide(b, keep) {
+		keep = policy.decide(b, keep)
+		if complete.add(b, keep); keep {
 			for _, i := range b.chunks {
 				used[i] = true
 			}
@@ -120,17 +134,21 @@ type backupUsage struct {
 	*manifest // the backup's manifest, read without its Streams field
 
 	chunks                 []int32           // indexes into chunkIndex.chunks
-	intactStreams          map[string]string // names of the streams with no missing objects, by incarnation
+	streams                map[string]string // names of the streams, by incarnation
+	intactStreams          map[string]string // those with no missing objects
 	hasRecords, incomplete bool
 }
 
 func (b *backupUsage) isUseful() bool { return b.hasRecords && !b.incomplete }
 
 func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex) (_ *backupUsage, err error) {
-	b, lacking := &backupUsage{intactStreams: make(map[string]string)}, false
+	empty := func() backupUsage {
+		return backupUsage{streams: make(map[string]string), intactStreams: make(map[string]string)}
+	}
+	b, lacking := new(empty()), false
 	var missing []object // the first missing object of each stream
 	b.manifest, err = r.readManifest(ctx, id, visitor{
-		reset: func() { *b, lacking, missing = backupUsage{intactStreams: make(map[string]string)}, false, nil },
+		reset: func() { *b, lacking, missing = empty(), false, nil },
 		chunk: func(c chunk) {
 			i, intact := stored.find(c.object)
 			if i >= 0 {
@@ -142,7 +160,7 @@ func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex
 			lacking, b.hasRecords = lacking || !intact, b.hasRecords || c.Records > 0
 		},
 		stream: func(s *streamBackup) {
-			if !lacking {
+			if b.streams[s.Incarnation] = s.Spec.String(); !lacking {
 				b.intactStreams[s.Incarnation] = s.Spec.String()
 			}
 			b.incomplete, lacking = b.incomplete || lacking, false

@@ -86,6 +86,9 @@ func (r *Repository) readSources(ctx context.Context, id string, names []admin.N
 		if s.backupTime = m.Created; m.notes != nil {
 			s.streamNotes, s.cutTime = m.notes.Streams[s.Incarnation], m.notes.CutTo
 		}
+		if s.Partial != "" {
+			s.warnf("%s", s.Partial.restoreWarning(id))
+		}
 	}
 	return m, sources, nil
 }

@@ -23,15 +23,16 @@ func (r *Repository) List(ctx context.Context) ([]Summary, error) {
 	}
 	return summarize(ids, func(id string) (Summary, error) {
 		var problem, streamProblem error
-		sum := Summary{ID: id}
+		sum, names := Summary{ID: id}, make(map[string]string)
 		m, err := r.readManifest(ctx, id, visitor{
-			reset: func() { sum, problem, streamProblem = Summary{ID: id}, nil, nil },
+			reset: func() { sum, names, problem, streamProblem = Summary{ID: id}, make(map[string]string), nil, nil },
 			chunk: func(c chunk) {
 				if sum.add(c); problem == nil {
 					problem = stored.checkObject(ctx, c.object)
 				}
 			},
 			stream: func(s *streamBackup) {
+				names[s.Incarnation] = s.Spec.String()
 				if sum.Streams++; problem != nil && streamProblem == nil {
 					streamProblem = fmt.Errorf("stream %s: %w", s.Spec.Name, problem)
 				}
@@ -40,7 +41,7 @@ func (r *Repository) List(ctx context.Context) ([]Summary, error) {
 		if err != nil {
 			return Summary{ID: id}, err
 		}
-		sum.complete(m)
+		sum.finish(m, names)
 		return sum, streamProblem
 	})
 }

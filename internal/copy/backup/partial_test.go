@@ -1,0 +1,116 @@
+package backup
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/testkit"
+)
+
+// standbyBroker lists the stream "orders" as a standby with the reason that a function returns.
+type standbyBroker struct {
+	Broker
+	reason func() string
+}
+
+func (b standbyBroker) Entries(ctx context.Context) ([]admin.Stream, error) {
+	streams, err := b.Broker.Entries(ctx)
+	for i := range streams {
+		if streams[i].Spec.Name == named("orders") {
+			streams[i].Mirror = admin.Mirror{Standby: true, Reason: b.reason()}
+		}
+	}
+	return streams, err
+}
+
+func standbyWith(b Broker, reason string) standbyBroker {
+	return standbyBroker{b, func() string { return reason }}
+}
+
+// wantKept prunes to one backup, and checks which backups remain.
+func (r *testRepository) wantKept(when string, want ...string) {
+	r.t.Helper()
+	if got, err := r.Prune(r.t.Context(), PruneOptions{Keep: 1, DeleteLastCopies: true}); err != nil || !slices.Equal(got.Kept, want) {
+		r.t.Errorf("prune %s: got %v and error %v, want %v", when, got.Kept, err, want)
+	}
+}
+
+// withTwoStreams runs a test whose backups all have records, and in which each backup has a later id.
+func withTwoStreams(t *testing.T, test func(t *testing.T, d *deployment, r *testRepository, backUp func(Broker) string)) {
+	t.Helper()
+	simulate(t, func(t *testing.T, d, _ *deployment, r *testRepository) {
+		for _, name := range []string{"orders", "audit"} {
+			d.create(admin.StreamSpec{Name: named(name)})
+			d.publish(name, 3, 0)
+		}
+		test(t, d, r, func(b Broker) string {
+			r.moment()
+			return r.create(b).ID
+		})
+	})
+}
+
+func TestIncompleteStandbyIsMarkedAndReplacesNoCompleteCopy(t *testing.T) {
+	t.Parallel()
+	withTwoStreams(t, func(t *testing.T, d *deployment, r *testRepository, backUp func(Broker) string) {
+		backUp(d)
+		complete, incomplete := backUp(d), standbyWith(d, admin.RoleIncomplete)
+		d.recreate("orders")
+		backUp(incomplete)
+		r.moment()
+		var notices string
+		created, err := r.Create(adminretry.WithNotices(t.Context(), func(text string) { notices += text }), incomplete, CreateOptions{})
+		if err != nil || !strings.Contains(notices, "orders is an incomplete standby") {
+			t.Errorf("create: got the notices %q and error %v, want a warning about orders", notices, err)
+		}
+		r.wantKept("after a resync", created.ID, complete)
+		listed, err := r.List(t.Context())
+		testkit.Must(t, err)
+		for operation, got := range map[string]Summary{"create": created.Summary, "list": listed[len(listed)-1]} {
+			if len(got.Partial) != 1 || got.Partial[named("orders").String()] != partialIncomplete {
+				t.Errorf("%s: got the marks %v, want orders as incomplete", operation, got.Partial)
+			}
+		}
+		if got := r.restore(d, ordersAs("copy")).Streams[0].Warnings; len(got) != 1 || !strings.Contains(got[0], "partial copy") {
+			t.Errorf("restore: got the warnings %q, want one about the partial copy", got)
+		}
+		r.wantKept("after the standby has caught up", backUp(standbyWith(d, "")))
+	})
+}
+
+func TestDrillReplacesNoCompleteCopyUntilTheStreamIsDeleted(t *testing.T) {
+	t.Parallel()
+	withTwoStreams(t, func(t *testing.T, d *deployment, r *testRepository, backUp func(Broker) string) {
+		complete, reason := backUp(d), ""
+		d.publish("orders", 1, 0)
+		listings := 0
+		drill := backUp(standbyBroker{d, func() string {
+			if listings++; listings > 3 { // after the streams were last refreshed
+				reason = admin.RoleDrill
+			}
+			return reason
+		}})
+		r.wantKept("after a drill began during a backup", drill, complete)
+		testkit.Must(t, d.DeleteStream(t.Context(), named("orders")))
+		newest := backUp(d)
+		if got, err := r.Prune(t.Context(), PruneOptions{Keep: 2}); err != nil || !slices.Equal(got.Kept, []string{newest, drill}) {
+			t.Errorf("prune after the deletion: got %v and error %v, want %s and %s", got.Kept, err, newest, drill)
+		}
+	})
+}
+
+func TestCorruptCompleteCopyDoesNotReplaceAnIntactOne(t *testing.T) {
+	t.Parallel()
+	withTwoStreams(t, func(t *testing.T, d *deployment, r *testRepository, backUp func(Broker) string) {
+		intact, objects := backUp(d), r.files(chunkFolder)
+		d.publish("orders", 1, 0)
+		corrupt := backUp(d)
+		r.corruptExcept(objects...)
+		d.recreate("orders")
+		r.wantKept("with a corrupt copy", backUp(standbyWith(d, admin.RoleIncomplete)), corrupt, intact)
+	})
+}
