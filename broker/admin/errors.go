@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"felix.dev/felix/broker/auth"
@@ -98,7 +99,7 @@ const (
 // markUnknownField adds the reason to an error about a request's unknown field. The client calls it too, because
 // releases up to 0.4.0 send no reason.
 func markUnknownField(e *Error) *Error {
-	if e.Detail == nil && oldbroker.UnknownField(e.Message) != "" {
+	if e.Detail == nil && strings.HasPrefix(e.Message, "body: ") && oldbroker.UnknownField(e.Message) != "" {
 		e.Detail = &Detail{Reason: reasonUnknownField}
 	}
 	return e

@@ -13,7 +13,7 @@ func LostShard(message string) bool {
 // UnknownField returns the field of a request that a message rejects as unknown, or "" for another message. The message
 // includes the text of encoding/json, which has no error type for this case.
 func UnknownField(message string) string {
-	_, rest, _ := strings.Cut(message, `body: json: unknown field "`)
+	_, rest, _ := strings.Cut(message, `json: unknown field "`)
 	field, _, _ := strings.Cut(rest, `"`)
 	return field
 }
