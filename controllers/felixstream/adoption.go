@@ -14,7 +14,7 @@ func decideAdoption(s *snapshot, d decision) decision {
 	// If the recorded owner has this FelixStream's namespace and name, this FelixStream is the recreated owner, because
 	// two objects with one name cannot coexist.
 	recreated := owner.Namespace == self.Namespace && owner.Name == self.Name
-	if !recreated && !isNewlyPromoted(s) && s.stream.Spec.AdoptionPolicy != v1alpha1.AdoptionAdopt {
+	if !recreated && !isExpectedCopy(s) && s.stream.Spec.AdoptionPolicy != v1alpha1.AdoptionAdopt {
 		d.blockingProblem = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists (%s); set adoptionPolicy to Adopt to manage it with this FelixStream",
 			name, describeOwner(owner))
 		return d
@@ -22,10 +22,10 @@ func decideAdoption(s *snapshot, d decision) decision {
 	want, unresolvable := targetSpec(s.stream, s.actual.Spec)
 	change, diffs := diffSpec(want, s.actual.Spec)
 	// A reverted manifest has fewer shards than its stream. In other cases, a lower count suggests the wrong stream.
-	if reverted := recreated && isEdited(s.stream) && len(diffs) == 0 || isNewlyPromoted(s); !reverted {
+	if reverted := recreated && isEdited(s.stream) && len(diffs) == 0 || isExpectedCopy(s); !reverted {
 		unresolvable = cmp.Or(unresolvable, extraShards(want, s.actual.Spec))
 	}
-	if losesCompaction(want, s.actual.Spec) && !isNewlyPromoted(s) {
+	if losesCompaction(want, s.actual.Spec) && !isExpectedCopy(s) {
 		unresolvable = cmp.Or(unresolvable, "compaction, without which the size limit could remove current values (set compaction.enabled)")
 	}
 	if unresolvable != "" {
@@ -36,7 +36,7 @@ func decideAdoption(s *snapshot, d decision) decision {
 		d.blockingProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
 		return d
 	}
-	if isNewlyPromoted(s) || hasCopiedLimits(s) {
+	if isExpectedCopy(s) || hasCopiedLimits(s) {
 		change = admin.StreamChange{} // the next reconcile treats differences as drift
 	}
 	change.Owner = &self

@@ -24,8 +24,15 @@ func awaitsMirror(s *snapshot) bool {
 		(len(m.Streams) == 0 || slices.Contains(m.Streams, s.stream.WireName().String()))
 }
 
-// decideStandby returns the decision for a standby, whose settings and groups only the mirror may change.
+// decideStandby returns the decision for a standby, whose settings and groups only the mirror may change. The
+// FelixStream adopts it nevertheless, because the brokers check Kubernetes permissions on the owner.
 func decideStandby(s *snapshot, d decision) decision {
+	// The status must record the standby first, so that protectCopiedRecords applies after a promotion.
+	if s.actual.Spec.Owner != ownerOf(s.stream) && s.stream.Status.Applied == standbyHash(s.stream) {
+		if adoption := decideAdoption(s, d); adoption.call == callUpdate {
+			d = adoption
+		}
+	}
 	want, unresolvable := targetSpec(s.stream, s.actual.Spec)
 	_, diffs := diffSpec(want, s.actual.Spec)
 	if difference := cmp.Or(unresolvable, extraShards(want, s.actual.Spec), strings.Join(diffs, "; ")); difference != "" {
@@ -35,9 +42,9 @@ func decideStandby(s *snapshot, d decision) decision {
 	return d
 }
 
-// isNewlyPromoted reports whether a writable stream without an owner is the standby that the FelixStream has observed
+// isExpectedCopy reports whether a stream without an owner is, or was, the standby that the FelixStream has observed
 // or waited for. Any other stream is subject to adoptionPolicy.
-func isNewlyPromoted(s *snapshot) bool {
+func isExpectedCopy(s *snapshot) bool {
 	ready := meta.FindStatusCondition(s.stream.Status.Conditions, v1alpha1.ConditionReady)
 	// A resync changes the incarnation, possibly between two reconciles.
 	expected := s.stream.Status.StreamID != "" || ready != nil && ready.Reason == v1alpha1.ReasonAwaitingMirror

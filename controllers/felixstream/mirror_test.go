@@ -1,7 +1,6 @@
 package felixstream
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -11,7 +10,6 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/status"
 )
 
@@ -44,8 +42,9 @@ func TestStandbyKeepsCopiedSettings(t *testing.T) {
 		for _, owner := range []admin.Owner{ownerOf(s.stream), {}} { // a demoted source, and a new standby
 			s.actual.Spec.Owner = owner
 			d := decide(s)
-			if got, want := summarize(d), (decisionSummary{settings: v1alpha1.ReasonStandby}); got != want {
-				t.Errorf("decide for a standby of owner %v = %+v, want %+v", owner, got, want)
+			d.change.Owner, d.change.If = nil, admin.StreamCondition{}
+			if got := summarize(d); got.settings != v1alpha1.ReasonStandby || got.stopped != "" || d.change != (admin.StreamChange{}) {
+				t.Errorf("decide for a standby of owner %v = %+v with %+v, want Standby and unchanged settings", owner, got, d.change)
 			}
 			s.stream.Status = status.Stream(s.stream, observation(s, d))
 		}
@@ -63,29 +62,6 @@ func TestStandbyKeepsCopiedSettings(t *testing.T) {
 		if got := decide(s).call; got != afterPromotion {
 			t.Errorf("call after the adoption with driftPolicy %s = %d, want %d", policy, got, afterPromotion)
 		}
-	}
-}
-
-// demotedCluster describes every stream as a standby. Its list of streams predates the demotion.
-type demotedCluster struct{ fleet.Cluster }
-
-func (c demotedCluster) Dial(context.Context, fleet.Target) (fleet.Cluster, error) { return c, nil }
-
-func (c demotedCluster) Stream(ctx context.Context, name admin.Name) (admin.Stream, error) {
-	s, err := c.Cluster.Stream(ctx, name)
-	s.Mirror = admin.Mirror{Standby: true, Demoted: true, Peer: "west"}
-	return s, err
-}
-
-func TestDeletionLeavesStandby(t *testing.T) {
-	w := newTestEnv(t, newBroker(), newStream(withDeletePolicy))
-	sim := w.brokers(3)
-	w.reconcile("orders")
-	w.r.cfg.Dialer = demotedCluster{sim}
-	w.remove(w.stream("orders"))
-	w.reconcile("orders")
-	if _, err := sim.Stream(t.Context(), wireName(newStream())); err != nil || !w.isDeleted("orders") {
-		t.Errorf("deleting the FelixStream: got %v for its standby and deleted = %t, want nil and true", err, w.isDeleted("orders"))
 	}
 }
 

@@ -1,0 +1,137 @@
+package felixstream
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/controllers/fleet"
+	"felix.dev/felix/internal/testkit"
+)
+
+// mirroredCluster gives all streams of a cluster one role in mirroring.
+type mirroredCluster struct {
+	fleet.Cluster
+
+	role         admin.Mirror
+	afterRead    func() // runs after each call of Stream
+	beforeDelete func()
+	demoteErr    error
+	deleteErr    error
+}
+
+// newMirroredEnv returns an environment whose FelixBroker has the given mirror.
+func newMirroredEnv(t *testing.T, m v1alpha1.Mirror, s *v1alpha1.FelixStream) (*testEnv, *mirroredCluster) {
+	t.Helper()
+	w := newTestEnv(t, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Mirror = &m }), s)
+	c := &mirroredCluster{Cluster: w.brokers(3), afterRead: func() {}, beforeDelete: func() {}}
+	w.r.cfg.Dialer = c
+	return w, c
+}
+
+func (c *mirroredCluster) Dial(context.Context, fleet.Target) (fleet.Cluster, error) { return c, nil }
+
+func (c *mirroredCluster) Streams(ctx context.Context, tenant, namespace string) ([]admin.Stream, error) {
+	all, err := c.Cluster.Streams(ctx, tenant, namespace)
+	for i := range all {
+		all[i].Mirror = c.role
+	}
+	return all, err
+}
+
+func (c *mirroredCluster) Stream(ctx context.Context, name admin.Name) (admin.Stream, error) {
+	defer c.afterRead()
+	s, err := c.Cluster.Stream(ctx, name)
+	s.Mirror = c.role
+	return s, err
+}
+
+func (c *mirroredCluster) UpdateStream(ctx context.Context, name admin.Name, change admin.StreamChange) (admin.Stream, error) {
+	s, err := c.Cluster.UpdateStream(ctx, name, change)
+	s.Mirror = c.role
+	return s, err
+}
+
+func (c *mirroredCluster) DemoteStream(ctx context.Context, name admin.Name, req admin.DemoteRequest) (admin.Demoted, error) {
+	s, err := c.Cluster.Stream(ctx, name)
+	if err = errors.Join(err, c.demoteErr); err != nil {
+		return admin.Demoted{}, err
+	}
+	if req.Incarnation != s.Incarnation || req.Epoch != c.role.Epoch || !c.demoteTo(req.Successor) {
+		return admin.Demoted{}, &admin.Error{Code: admin.CodeConflict, Message: "its role has changed"}
+	}
+	s.Mirror = c.role
+	return admin.Demoted{Stream: s}, nil
+}
+
+// demoteTo reports whether the streams were writable and have become standbys.
+func (c *mirroredCluster) demoteTo(successor string) bool {
+	if c.role.Standby {
+		return false
+	}
+	c.role = admin.Mirror{Standby: true, Demoted: true, Epoch: c.role.Epoch + 1, Turn: c.role.Turn + 1, Peer: successor}
+	return true
+}
+
+func (c *mirroredCluster) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
+	if c.beforeDelete(); c.deleteErr != nil {
+		return c.deleteErr
+	}
+	return c.Cluster.DeleteStreamIf(ctx, name, only)
+}
+
+// add creates the stream that s describes, with the given owner.
+func (c *mirroredCluster) add(t *testing.T, s *v1alpha1.FelixStream, owner admin.Owner) {
+	t.Helper()
+	spec := desiredSpec(s)
+	spec.Owner = owner
+	_, _, err := c.CreateStream(t.Context(), spec, "")
+	testkit.Must(t, err)
+}
+
+// orders returns the stream of newStream, or nil if it does not exist.
+func (c *mirroredCluster) orders(t *testing.T) *admin.Stream {
+	t.Helper()
+	s, err := c.Cluster.Stream(t.Context(), wireName(newStream()))
+	if errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
+		return nil
+	}
+	testkit.Must(t, err)
+	return &s
+}
+
+// The brokers check Kubernetes permissions on a stream's owner.
+func TestStandbyIsAdopted(t *testing.T) {
+	other := admin.Owner{Namespace: "team", Name: "other", UID: "other"}
+	for name, tc := range map[string]struct {
+		owner   admin.Owner
+		edit    func(*v1alpha1.FelixStream)
+		adopted bool
+	}{
+		"without an owner":        {adopted: true},
+		"of a recreated owner":    {owner: admin.Owner{Namespace: "team", Name: "shop", UID: "old"}, adopted: true},
+		"of another owner":        {owner: other},
+		"with adoptionPolicy":     {owner: other, edit: func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt }, adopted: true},
+		"with another durability": {edit: func(s *v1alpha1.FelixStream) { s.Spec.Durability = v1alpha1.DurabilityDurable }},
+	} {
+		s, want := newStream(withObjectName("shop", 0)), tc.owner
+		if tc.edit != nil {
+			tc.edit(s)
+		}
+		if tc.adopted {
+			want = ownerOf(s)
+		}
+		w, c := newMirroredEnv(t, v1alpha1.Mirror{}, s)
+		c.role = admin.Mirror{Standby: true, Epoch: 1, Peer: "east"}
+		c.add(t, newStream(), tc.owner)
+		w.reconcile("shop")
+		delay := w.reconcile("shop")
+		if got := c.orders(t).Spec.Owner; got != want || delay != 5*time.Second {
+			t.Errorf("reconciling a standby %s: got owner %v and a delay of %s, want %v and 5s", name, got, delay, want)
+		}
+		w.wantReason("shop", v1alpha1.ConditionReady, v1alpha1.ReasonStandby)
+	}
+}
