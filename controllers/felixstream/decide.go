@@ -24,6 +24,8 @@ type snapshot struct {
 	// report, or nil if the stream does not exist.
 	brokerProblem *status.StreamProblem
 	actual        *admin.Stream
+	// site is set only if the stream is mirrored and does not exist.
+	site site
 }
 
 // call is the admin API operation that a decision requires.
@@ -133,9 +135,8 @@ func decideCreate(s *snapshot, d decision) decision {
 	case s.broker.DeletionTimestamp != nil:
 		d.blockingProblem = newProblem(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s is being deleted", s.broker.Name)
 		return d
-	case awaitsMirror(s):
-		d.blockingProblem, d.retry = newProblem(v1alpha1.ReasonAwaitingMirror,
-			"waiting for the mirror to copy stream %s; only a new FelixStream creates it here, and only if FelixBroker %s has spec.mirror.createStreams", wireName(s.stream), s.broker.Name), true
+	case awaitedMirror(s) != nil:
+		d.blockingProblem, d.retry = awaitedMirror(s), true
 		return d
 	case unsupportedSetting(s.stream) != "":
 		d.blockingProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream was not created", unsupportedSetting(s.stream))

@@ -2,6 +2,8 @@ package felixstream
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -71,6 +73,14 @@ func (p *listCache) get(ctx context.Context, broker types.NamespacedName, name a
 		}
 	}
 	return nil, err
+}
+
+// last returns the streams or the error of the latest request, whatever its age.
+func (p *listCache) last(broker types.NamespacedName) ([]admin.Stream, error) {
+	o := p.entry(broker)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Collect(maps.Values(o.streams)), o.err
 }
 
 // lookup returns the cached stream or error. It returns false if the cached result has expired.

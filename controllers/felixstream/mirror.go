@@ -15,13 +15,58 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// awaitsMirror reports whether the FelixBroker's mirror is responsible for creating the stream. The source's streams
-// are not consulted, because the same manifest may reach the source later. A stream that existed before is never
-// recreated, because a resync deletes a stream before it creates the standby.
-func awaitsMirror(s *snapshot) bool {
-	m := s.broker.Spec.Mirror
-	return m != nil && (!m.CreateStreams || s.stream.Status.StreamID != "") && !wireName(s.stream).IsCache() &&
-		(len(m.Streams) == 0 || slices.Contains(m.Streams, s.stream.WireName().String()))
+// site is the part that a cluster has in mirroring, as far as all of its mirrored streams agree.
+type site int
+
+const (
+	siteUnswitched site = iota // no stream was promoted, or the streams have different roles
+	siteDemoted                // all streams are standbys, and one was promoted in another cluster
+	sitePromoted               // all streams accept writes, and one was promoted in this cluster
+)
+
+// isMirrored reports whether a mirror, which may be nil, copies the named stream.
+func isMirrored(m *v1alpha1.Mirror, name admin.Name) bool {
+	return m != nil && !name.IsCache() && (len(m.Streams) == 0 || slices.Contains(m.Streams, name.String()))
+}
+
+func siteOf(m *v1alpha1.Mirror, streams []admin.Stream) site {
+	var standby, writable, switched bool
+	for i := range streams {
+		if role := streams[i].Mirror; isMirrored(m, streams[i].Spec.Name) {
+			standby, writable, switched = standby || role.Standby, writable || !role.Standby, switched || role.Turn > 0
+		}
+	}
+	switch {
+	case !switched || standby && writable:
+		return siteUnswitched
+	case standby:
+		return siteDemoted
+	}
+	return sitePromoted
+}
+
+// awaitedMirror returns a problem if the FelixBroker's mirror is responsible for creating the stream, and otherwise nil.
+//
+// The source's streams are not consulted, because the same manifest may reach the source later. For that reason a
+// promoted cluster does not create streams unasked: the other cluster may be creating them too. A stream that existed
+// before is never recreated, because a resync deletes a stream before it creates the standby.
+func awaitedMirror(s *snapshot) *status.StreamProblem {
+	m, name, isNew := s.broker.Spec.Mirror, wireName(s.stream), s.stream.Status.StreamID == ""
+	switch {
+	case !isMirrored(m, name):
+		return nil
+	case isNew && m.CreateStreams && s.site == siteDemoted:
+		return newProblem(v1alpha1.ReasonAwaitingMirror, "stream %s is not created here, because all mirrored streams accept writes in the other cluster; "+
+			"remove spec.mirror.createStreams from FelixBroker %s, then set it in the other cluster; to create the stream here instead, list the other streams in spec.mirror.streams",
+			name, s.broker.Name)
+	case isNew && m.CreateStreams:
+		return nil
+	case isNew && s.site == sitePromoted:
+		return newProblem(v1alpha1.ReasonAwaitingMirror, "stream %s is not created, although the mirrored streams were promoted here; "+
+			"remove spec.mirror.createStreams in the other cluster, then set it on FelixBroker %s", name, s.broker.Name)
+	}
+	return newProblem(v1alpha1.ReasonAwaitingMirror,
+		"waiting for the mirror to copy stream %s; only a new FelixStream creates it here, and only if FelixBroker %s has spec.mirror.createStreams", name, s.broker.Name)
 }
 
 // decideStandby returns the decision for a standby, whose settings and groups only the mirror may change. The

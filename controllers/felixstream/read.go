@@ -71,6 +71,11 @@ func (r *Reconciler) fetchStream(ctx context.Context, s *snapshot, cluster fleet
 	actual, err := r.lists.get(ctx, brokerKey(s.stream), wireName(s.stream), func(ctx context.Context) ([]admin.Stream, error) {
 		return cluster.Streams(ctx, "", "")
 	})
+	if m := s.broker.Spec.Mirror; err == nil && actual == nil && isMirrored(m, wireName(s.stream)) {
+		var all []admin.Stream
+		all, err = r.lists.last(brokerKey(s.stream))
+		s.site = siteOf(m, all)
+	}
 	if err != nil {
 		s.brokerProblem = unavailableProblem(s.broker, err)
 		return

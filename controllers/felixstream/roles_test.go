@@ -3,8 +3,11 @@ package felixstream
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
@@ -133,5 +136,29 @@ func TestStandbyIsAdopted(t *testing.T) {
 			t.Errorf("reconciling a standby %s: got owner %v and a delay of %s, want %v and 5s", name, got, delay, want)
 		}
 		w.wantReason("shop", v1alpha1.ConditionReady, v1alpha1.ReasonStandby)
+	}
+}
+
+func TestNewStreamAfterSwitch(t *testing.T) {
+	for name, tc := range map[string]struct {
+		mirror v1alpha1.Mirror
+		role   admin.Mirror
+		advice string // empty if the stream is created
+	}{
+		"the former source":     {v1alpha1.Mirror{CreateStreams: true}, admin.Mirror{Standby: true, Peer: "west", Turn: 1}, "remove spec.mirror.createStreams"},
+		"the promoted cluster":  {v1alpha1.Mirror{}, admin.Mirror{Peer: "east", Turn: 1}, "then set it on FelixBroker metrics"},
+		"after the advice":      {v1alpha1.Mirror{CreateStreams: true}, admin.Mirror{Peer: "east", Turn: 1}, ""},
+		"a standby cluster":     {v1alpha1.Mirror{}, admin.Mirror{Standby: true, Peer: "east", Turn: 2}, "waiting for the mirror"},
+		"unswitched standbys":   {v1alpha1.Mirror{CreateStreams: true}, admin.Mirror{Standby: true, Peer: "east"}, ""},
+		"an unmirrored new one": {v1alpha1.Mirror{CreateStreams: true, Streams: []string{"team/default/old"}}, admin.Mirror{Standby: true, Peer: "west", Turn: 1}, ""},
+	} {
+		w, c := newMirroredEnv(t, tc.mirror, newStream())
+		c.role = tc.role
+		c.add(t, newStream(func(s *v1alpha1.FelixStream) { s.Name = "old" }), admin.Owner{})
+		w.reconcile("orders")
+		ready := meta.FindStatusCondition(w.stream("orders").Status.Conditions, v1alpha1.ConditionReady)
+		if created := c.orders(t) != nil; created != (tc.advice == "") || !strings.Contains(ready.Message, tc.advice) {
+			t.Errorf("a new FelixStream in %s: got created = %t and %q, want %t and %q", name, created, ready.Message, tc.advice == "", tc.advice)
+		}
 	}
 }
