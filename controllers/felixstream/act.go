@@ -2,6 +2,7 @@ package felixstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/status"
 )
@@ -36,6 +38,10 @@ func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decisio
 			r.applyEachSetting(ctx, s, d, cluster)
 		}
 	case callDelete:
+		if err = fence(ctx, s, d.fence, cluster); err != nil {
+			s.brokerProblem = unavailableProblem(s.broker, err)
+			return decideDeletion(s) // the next reconcile reads the role again
+		}
 		err = cluster.DeleteStreamIf(ctx, wireName(s.stream), d.condition)
 	}
 	if err != nil {
@@ -52,6 +58,25 @@ func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decisio
 	d.event = nil
 	d.needsFinalizer = d.needsFinalizer && d.call != callDelete
 	return d
+}
+
+// demoter is implemented by a fleet.Cluster that supports standbys.
+type demoter interface {
+	DemoteStream(ctx context.Context, name admin.Name, req admin.DemoteRequest) (admin.Demoted, error)
+}
+
+// fence sends the demotion that precedes a deletion. req may be nil. It succeeds if the stream is missing or the brokers
+// support no demotions, because no mirror can demote the stream either.
+func fence(ctx context.Context, s *snapshot, req *admin.DemoteRequest, cluster fleet.Cluster) error {
+	api, ok := cluster.(demoter)
+	if req == nil || !ok {
+		return nil
+	}
+	_, err := api.DemoteStream(ctx, wireName(s.stream), *req)
+	if e, ok := errors.AsType[*admin.Error](err); ok && (e.Code == admin.CodeNotFound || isNotFinalized(e)) {
+		return nil
+	}
+	return err
 }
 
 // handleCallError returns the decision that replaces d after its call has failed.

@@ -1,6 +1,8 @@
 package felixstream
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"time"
 
@@ -40,15 +42,33 @@ func decideDeletion(s *snapshot) decision {
 		return abandon("FelixBroker %s did not confirm the deletion within %s", s.broker.Name, deletionTimeout)
 	case s.brokerProblem != nil:
 		return decision{needsFinalizer: true, retry: true, blockingProblem: deletionBlockedProblem(s.brokerProblem)}
-	case s.actual != nil && s.actual.Mirror.Standby:
+	case s.actual != nil && s.actual.Mirror.Standby && s.actual.Mirror.Peer != deletionID(s.actual):
 		// The same manifest may be deleting the source, or a promotion may still need these records.
 		return abandon("it is a standby and may be the only copy; delete it with 'felix stream delete'")
 	default:
 		return decision{
-			needsFinalizer: true, call: callDelete, condition: admin.StreamCondition{Owner: new(ownerOf(s.stream))},
+			needsFinalizer: true, call: callDelete, condition: admin.StreamCondition{Owner: new(ownerOf(s.stream))}, fence: deletionFence(s),
 			event: &pendingEvent{reason: "StreamDeleted", action: "Delete", text: fmt.Sprintf("deleted stream %s and its records", wireName(s.stream))},
 		}
 	}
+}
+
+// deletionFence returns the demotion that keeps a mirror from demoting the stream during its deletion, or nil if none is
+// needed. A deletion cannot be conditional on the stream's role, but the brokers accept only one of two demotions.
+func deletionFence(s *snapshot) *admin.DemoteRequest {
+	st := s.actual
+	if st == nil || st.Spec.Owner != ownerOf(s.stream) || st.Mirror.Standby || st.Restore.Pending ||
+		s.broker.Spec.Mirror == nil && s.broker.Spec.MirrorAccess == nil && st.Mirror.Peer == "" {
+		return nil
+	}
+	return &admin.DemoteRequest{Incarnation: st.Incarnation, Epoch: st.Mirror.Epoch, Successor: deletionID(st), Force: true}
+}
+
+// deletionID returns the successor in a deletionFence. No stream has that incarnation, so it identifies a standby whose
+// deletion was interrupted.
+func deletionID(st *admin.Stream) string {
+	sum := sha256.Sum256([]byte("deletion/" + st.Incarnation))
+	return hex.EncodeToString(sum[:16])
 }
 
 func deletionBlockedProblem(cause *status.StreamProblem) *status.StreamProblem {

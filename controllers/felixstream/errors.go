@@ -42,7 +42,7 @@ func classifyError(b *v1alpha1.FelixBroker, err error) callError {
 		return callError{problem: unavailableProblem(b, err)}
 	}
 	// This rejection is not permanent, because finalizing the upgrade resolves it without a spec change.
-	if response.Detail != nil && response.Detail.Reason == "not_finalized" {
+	if isNotFinalized(response) {
 		return callError{problem: newProblem(v1alpha1.ReasonFailed, "the brokers rejected the request: %s", response.Message)}
 	}
 	switch response.Code {
@@ -55,4 +55,8 @@ func classifyError(b *v1alpha1.FelixBroker, err error) callError {
 	default:
 		return callError{problem: unavailableProblem(b, err)}
 	}
+}
+
+func isNotFinalized(e *admin.Error) bool {
+	return e.Detail != nil && e.Detail.Reason == "not_finalized"
 }

@@ -205,7 +205,7 @@ type groupError struct {
 func classifyGroupError(b *v1alpha1.FelixBroker, group string, err error) groupError {
 	response, responded := errors.AsType[*admin.Error](err)
 	switch {
-	case admin.IsUnknownPath(err), responded && response.Detail != nil && response.Detail.Reason == "not_finalized":
+	case admin.IsUnknownPath(err), responded && isNotFinalized(response):
 		return groupError{affectsAll: true, problem: newProblem(v1alpha1.ReasonNotSupported,
 			"spec.groups requires format version 7; upgrade FelixBroker %s and finalize the upgrade", b.Name)}
 	case responded && response.Code == "feature_not_enabled":

@@ -162,3 +162,46 @@ func TestNewStreamAfterSwitch(t *testing.T) {
 		}
 	}
 }
+
+// Either the mirror's demotion or the deletion succeeds, in whichever order their requests arrive.
+func TestDeletionExcludesDemotion(t *testing.T) {
+	for _, when := range []string{"before the read", "after the read", "before the deletion"} {
+		w, c := newMirroredEnv(t, v1alpha1.Mirror{CreateStreams: true}, newStream(withDeletePolicy))
+		w.reconcile("orders")
+		demoted := false
+		demote := func() { demoted = c.demoteTo("west") || demoted }
+		switch when {
+		case "before the read":
+			demote()
+		case "after the read":
+			c.afterRead = demote
+		default:
+			c.beforeDelete = demote
+		}
+		w.remove(w.stream("orders"))
+		w.reconcile("orders")
+		w.reconcile("orders")
+		if exists := c.orders(t) != nil; exists != demoted || !w.isDeleted("orders") {
+			t.Errorf("demotion %s: got stream exists = %t and FelixStream deleted = %t, want %t and true", when, exists, w.isDeleted("orders"), demoted)
+		}
+	}
+}
+
+func TestMirroredStreamIsDeleted(t *testing.T) {
+	for name, demoteErr := range map[string]error{
+		"with standbys":    nil,
+		"before version 8": &admin.Error{Code: admin.CodeRefused, Detail: &admin.Detail{Reason: "not_finalized"}},
+		"on old brokers":   &admin.Error{Code: admin.CodeNotFound, Message: "no such path: /v1/standbys"},
+	} {
+		w, c := newMirroredEnv(t, v1alpha1.Mirror{CreateStreams: true}, newStream(withDeletePolicy))
+		w.reconcile("orders")
+		w.remove(w.stream("orders"))
+		c.demoteErr, c.deleteErr = demoteErr, &admin.Error{Code: admin.CodeShardUnavailable}
+		w.reconcile("orders")
+		c.deleteErr = nil
+		w.reconcile("orders")
+		if exists := c.orders(t) != nil; exists || !w.isDeleted("orders") {
+			t.Errorf("resuming a deletion %s: got stream exists = %t and FelixStream deleted = %t, want false and true", name, exists, w.isDeleted("orders"))
+		}
+	}
+}

@@ -97,6 +97,15 @@ func (c *clusterClient) UpdateStream(ctx context.Context, name admin.Name, chang
 	return s, err
 }
 
+// DemoteStream turns a stream into a standby. It is not part of Cluster, which other packages implement.
+func (c *clusterClient) DemoteStream(ctx context.Context, name admin.Name, req admin.DemoteRequest) (d admin.Demoted, err error) {
+	err = c.mutate(ctx, func(ctx context.Context, a *admin.Client) error {
+		d, err = a.DemoteStream(ctx, name, req)
+		return err
+	})
+	return d, err
+}
+
 // DeleteStreamIf deletes a stream if it matches the condition, and otherwise fails with CodeConflict. A retried request
 // may fail with CodeNotFound, which the caller should treat as success.
 func (c *clusterClient) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
