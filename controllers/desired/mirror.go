@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -36,9 +37,10 @@ func MirrorSelector(b *v1alpha1.FelixBroker) map[string]string {
 	return l
 }
 
-// MirrorArgs returns the arguments with which a subcommand of `felix mirror` runs in the mirror's pod.
+// MirrorArgs returns the arguments with which a subcommand of `felix mirror` runs in the mirror's pod. The command can
+// have several words, such as "drill start".
 func MirrorArgs(b *v1alpha1.FelixBroker, command string, flags, streams []string) []string {
-	return slices.Concat([]string{"mirror", command, serverNameFlag(b)}, flags, []string{"--"}, streams)
+	return slices.Concat(strings.Fields("mirror "+command), []string{serverNameFlag(b)}, flags, []string{"--"}, streams)
 }
 
 // MirrorBlocked returns why the mirror must not run, or "". A standby could take a name that a restore needs.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -32,7 +33,7 @@ namespace. See docs/operations/mirroring.md.`,
 		Example: "  kubectl felix mirror status -o json",
 	})
 	outputFlag(status, "json")
-	status.Flags().Bool("check", false, "exit with status 1 if a stream is not being copied, or its group positions are held back")
+	status.Flags().Bool("check", false, "exit with status 1 if a stream is not protected")
 	promote := a.inMirrorPod(&cobra.Command{
 		Use: "promote [STREAM...]", Short: "Make standby streams writable",
 		Long: `Stop writes at the source, copy the remaining records and make the standby writable. The source
@@ -41,16 +42,50 @@ becomes its standby. Repeat the command if it is interrupted.`,
 	})
 	promote.Flags().Bool("all", false, "promote all standby streams")
 	promote.Flags().Bool("force", false, "promote without the source, and lose the records that were not copied")
-	promote.Flags().Bool("keep-source", false, "with --force, leave the source writable, as in a drill")
+	promote.Flags().Bool("keep-source", false, "with --force, leave the source writable, as 'drill start' does")
+	abort := a.inMirrorPod(&cobra.Command{
+		Use: "abort [STREAM...]", Short: "Undo an interrupted planned switch",
+		Long: `Make the source writable again after an interrupted 'promote'. Run it against the same cluster as
+'promote'. Without STREAM, it applies to all streams.`,
+		Example: "  kubectl felix mirror abort",
+	})
 	resync := a.inMirrorPod(&cobra.Command{
-		Use: "resync STREAM", Short: "Discard a stream in this cluster and copy it again",
-		Example: "  kubectl felix mirror resync orders",
+		Use: "resync [STREAM...]", Short: "Discard streams in this cluster and copy them again",
+		Example: "  kubectl felix mirror resync orders\n  kubectl felix mirror resync --all",
+	})
+	resync.Flags().Bool("all", false, "resync all streams that need it")
+	export := a.inMirrorPod(&cobra.Command{
+		Use: "export STREAM", Short: "Print the records that only this cluster has, as JSON lines",
+		Example: "  kubectl felix mirror export orders > orders.jsonl",
 		Args:    argCount(1, 1),
 	})
-	for _, c := range []*cobra.Command{promote, resync} {
-		c.Flags().Bool("yes", false, "do not ask for confirmation")
+	cmd.AddCommand(a.mirrorSecretCommand(), status, withYesFlag(promote), abort, a.drillCommand(), withYesFlag(resync), export)
+	return cmd
+}
+
+func (a *app) drillCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "drill", Short: "Practise a failover while the source keeps accepting writes",
+		Example: "  kubectl felix mirror drill start\n  kubectl felix mirror drill end",
+		Args:    argCount(0, 0),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.mirrorSecretCommand(), status, promote, resync)
+	cmd.AddCommand(withYesFlag(a.inMirrorPod(&cobra.Command{
+		Use: "start [STREAM...]", Short: "Make standby streams writable, and leave their source writable",
+		Long: `Promote standby streams by force, and leave their source writable. The source's new records are not
+copied until the drill ends. Without STREAM, it applies to all standby streams.`,
+		Example: "  kubectl felix mirror drill start orders",
+	})), withYesFlag(a.inMirrorPod(&cobra.Command{
+		Use: "end [STREAM...]", Short: "Discard the streams of a drill and copy them again",
+		Long: `Discard the streams of a drill, with the records that were written to them, and copy the source
+again. Without STREAM, it applies to all streams in a drill.`,
+		Example: "  kubectl felix mirror drill end",
+	})))
+	return cmd
+}
+
+func withYesFlag(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().Bool("yes", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -81,10 +116,11 @@ func (a *app) inMirrorPod(cmd *cobra.Command) *cobra.Command {
 			streams = b.Spec.Mirror.Streams
 		}
 		in := a.env.Stdin
-		if cmd.Name() == "status" || slices.Contains(flags, "--yes=true") {
+		if cmd.Flags().Lookup("yes") == nil || slices.Contains(flags, "--yes=true") {
 			in = nil // leave the input to the script that runs this command
 		}
-		command := append([]string{"/felix"}, desired.MirrorArgs(b, cmd.Name(), flags, streams)...)
+		_, subcommand, _ := strings.Cut(cmd.CommandPath(), " mirror ")
+		command := append([]string{"/felix"}, desired.MirrorArgs(b, subcommand, flags, streams)...)
 		status, err := api.Exec(cmd.Context(), pod, desired.Container, command, in, a.env.Stdout, a.env.Stderr)
 		switch {
 		case cmd.Context().Err() != nil:

@@ -41,6 +41,27 @@ func TestMirrorCommandsRunInThePod(t *testing.T) {
 	}
 }
 
+func TestMirrorCommandLines(t *testing.T) {
+	const server = " --server-name=felix-0.felix-brokers.shop.svc "
+	for _, tc := range []struct{ args, want, input string }{
+		{"drill start", "drill start" + server + "--", "yes\n"},
+		{"drill start orders --yes", "drill start" + server + "--yes=true -- orders", ""},
+		{"drill end orders invoices", "drill end" + server + "-- orders invoices", "yes\n"},
+		{"abort", "abort" + server + "--", ""},
+		{"resync orders invoices", "resync" + server + "-- orders invoices", "yes\n"},
+		{"resync --all --yes", "resync" + server + "--all=true --yes=true --", ""},
+		{"export orders", "export" + server + "-- orders", ""},
+		{"status --check", "status" + server + "--check=true --", ""},
+	} {
+		w := newTestEnv(t)
+		w.configureMirror()
+		got := w.runWith("yes\n", strings.Fields("mirror "+tc.args+" -n shop")...)
+		if want, in := (result{stdout: "/felix mirror " + tc.want}), w.Stdin("felix-mirror-a"); got != want || in != tc.input {
+			t.Errorf("mirror %s = %+v with input %q, want %+v with %q", tc.args, got, in, want, tc.input)
+		}
+	}
+}
+
 func TestMirrorSecret(t *testing.T) {
 	w := newTestEnv(t)
 	w.fails("set spec.mirrorAccess", "mirror", "secret")
