@@ -229,6 +229,7 @@ const (
 	ReasonNeedsStorage   = "NeedsStorage"   // the stream needs a disk, but the brokers have no volumes
 	ReasonAwaitingMirror = "AwaitingMirror" // the mirror has not created the stream yet
 	ReasonStandby        = "Standby"        // the stream is a read-only copy of another cluster's stream
+	ReasonDrill          = "Drill"          // a failover drill has made a standby writable; also a reason for MirrorHealthy
 	ReasonExtraShards    = "ExtraShards"    // the stream has more shards than the spec
 	ReasonSettingsKept   = "SettingsKept"   // the stream keeps settings that the spec omits
 
@@ -254,7 +255,7 @@ func Reasons() []string {
 		ReasonKernelLimit, ReasonReconciling, ReasonRefused,
 		ReasonBrokerNotFound, ReasonBrokerNotReady, ReasonAlreadyExists, ReasonNotCreated, ReasonApplied, ReasonApplying,
 		ReasonDrifted, ReasonNoLeader, ReasonPlaced, ReasonMoving, ReasonSecretNotFound, ReasonSecretInvalid, ReasonNeedsStorage,
-		ReasonDatabaseUnreachable, ReasonAwaitingMirror, ReasonStandby, ReasonExtraShards, ReasonSettingsKept,
+		ReasonDatabaseUnreachable, ReasonAwaitingMirror, ReasonStandby, ReasonDrill, ReasonExtraShards, ReasonSettingsKept,
 		ReasonMirrorStarting, ReasonMirrorDown, ReasonMirrorStopped, ReasonSourceUnreachable, ReasonLagging, ReasonPromoting,
 	}
 }

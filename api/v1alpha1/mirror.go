@@ -20,7 +20,8 @@ type Mirror struct {
 	Streams []string `json:"streams,omitempty"`
 
 	// If true, a new FelixStream creates its stream here instead of waiting for the mirror to copy it. When two clusters
-	// mirror each other, set it only on the one that receives writes. It promotes nothing. Defaults to false.
+	// mirror each other, set it only on the one that receives writes. It promotes nothing, and has no effect while all
+	// mirrored streams here are standbys after a switch or a failover. Defaults to false.
 	// +optional
 	CreateStreams bool `json:"createStreams,omitempty"`
 

@@ -42,7 +42,7 @@ type FelixStreamStatus struct {
 	// +optional
 	MaxBytes *resource.Quantity `json:"maxBytes,omitempty"`
 
-	// Summary of the conditions for kubectl get: Applied, Differs, Standby, Reconciling, Rejected, Stalled or Hibernated.
+	// Summary of the conditions for kubectl get: Applied, Differs, Standby, Drill, Reconciling, Rejected, Stalled or Hibernated.
 	// +optional
 	// +kubebuilder:validation:MaxLength=32
 	State string `json:"state,omitempty"`

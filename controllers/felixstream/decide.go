@@ -89,7 +89,7 @@ func decide(s *snapshot) decision {
 	switch {
 	case s.actual == nil:
 		return decideCreate(s, d)
-	case s.actual.Mirror.Standby:
+	case isCopy(s.actual):
 		return withDSNProblem(s, decideStandby(s, d))
 	case s.actual.Spec.Owner != ownerOf(s.stream):
 		return withDSNProblem(s, decideAdoption(s, d))

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/status"
@@ -42,9 +44,9 @@ func decideDeletion(s *snapshot) decision {
 		return abandon("FelixBroker %s did not confirm the deletion within %s", s.broker.Name, deletionTimeout)
 	case s.brokerProblem != nil:
 		return decision{needsFinalizer: true, retry: true, blockingProblem: deletionBlockedProblem(s.brokerProblem)}
-	case s.actual != nil && s.actual.Mirror.Standby && s.actual.Mirror.Peer != deletionID(s.actual):
+	case s.actual != nil && isCopy(s.actual) && s.actual.Mirror.Peer != deletionID(s.actual):
 		// The same manifest may be deleting the source, or a promotion may still need these records.
-		return abandon("it is a standby and may be the only copy; delete it with 'felix stream delete'")
+		return abandon("it is a standby or in a drill, and may be the only copy; delete it with 'felix stream delete'")
 	default:
 		return decision{
 			needsFinalizer: true, call: callDelete, condition: admin.StreamCondition{Owner: new(ownerOf(s.stream))}, fence: deletionFence(s),
@@ -59,6 +61,10 @@ func deletionFence(s *snapshot) *admin.DemoteRequest {
 	st := s.actual
 	if st == nil || st.Spec.Owner != ownerOf(s.stream) || st.Mirror.Standby || st.Restore.Pending ||
 		s.broker.Spec.Mirror == nil && s.broker.Spec.MirrorAccess == nil && st.Mirror.Peer == "" {
+		return nil
+	}
+	// A demotion erases the record of a failover, which keeps the mirror from copying the stream back from a lost source.
+	if st.Mirror.Reason == admin.RoleFailover && !meta.IsStatusConditionTrue(s.broker.Status.Conditions, v1alpha1.ConditionMirrorHealthy) {
 		return nil
 	}
 	return &admin.DemoteRequest{Incarnation: st.Incarnation, Epoch: st.Mirror.Epoch, Successor: deletionID(st), Force: true}

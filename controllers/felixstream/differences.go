@@ -22,7 +22,7 @@ func differences(s *snapshot, d decision, cause *status.StreamProblem) *status.S
 	if diffs = slices.DeleteFunc(diffs, func(text string) bool { return text == "" }); len(diffs) > 0 {
 		parts = append(parts, "the stream has "+strings.Join(diffs, "; "))
 	}
-	if !s.actual.Mirror.Standby {
+	if !isCopy(s.actual) {
 		if target, _ := targetSpec(s.stream, have); target != fresh && s.stream.Spec.UnsetPolicy != v1alpha1.UnsetReset || len(d.keptGroups) > 0 {
 			parts = append(parts, "add the omitted settings to the spec, or set unsetPolicy to Reset to undo them")
 		}

@@ -19,7 +19,7 @@
 // The last two cases require that the existing stream has the spec's durability and database. It can have extra shards
 // only in the second case, and only if its other settings match.
 //
-// A FelixStream also adopts an unowned standby, but changes none of its settings.
+// A FelixStream also adopts an unowned standby or stream in a drill, but changes none of its settings.
 //
 // Settings are applied if the spec has changed since the brokers last confirmed it (status.applied). Any other
 // difference is drift, which is handled according to driftPolicy.

@@ -27,7 +27,7 @@ func (r *Reconciler) reconcileGroups(ctx context.Context, s *snapshot, d decisio
 	for _, name := range status.RemovedGroups(s.stream, nil) {
 		groups = append(groups, v1alpha1.ConsumerGroup{Name: name})
 	}
-	if len(groups) == 0 || d.blockingProblem != nil || s.actual == nil || s.actual.Mirror.Standby {
+	if len(groups) == 0 || d.blockingProblem != nil || s.actual == nil || isCopy(s.actual) {
 		return d
 	}
 	d.groups = &status.GroupsObservation{Confirmed: map[string]v1alpha1.ConsumerGroupStatus{}}

@@ -15,6 +15,10 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
+// isCopy reports whether another cluster has the stream that is in production. A drill leaves the source in production,
+// and ends with a new standby.
+func isCopy(st *admin.Stream) bool { return st.Mirror.Standby || st.Mirror.Reason == admin.RoleDrill }
+
 // site is the part that a cluster has in mirroring, as far as all of its mirrored streams agree.
 type site int
 
@@ -32,8 +36,14 @@ func isMirrored(m *v1alpha1.Mirror, name admin.Name) bool {
 func siteOf(m *v1alpha1.Mirror, streams []admin.Stream) site {
 	var standby, writable, switched bool
 	for i := range streams {
-		if role := streams[i].Mirror; isMirrored(m, streams[i].Spec.Name) {
-			standby, writable, switched = standby || role.Standby, writable || !role.Standby, switched || role.Turn > 0
+		switch st := &streams[i]; {
+		case !isMirrored(m, st.Spec.Name):
+		case st.Mirror.Standby:
+			standby, switched = true, switched || st.Mirror.Turn > 0
+		case isCopy(st): // the drill counts as a turn
+			standby, switched = true, switched || st.Mirror.Turn > 1
+		default:
+			writable, switched = true, switched || st.Mirror.Turn > 0
 		}
 	}
 	switch {
@@ -69,8 +79,8 @@ func awaitedMirror(s *snapshot) *status.StreamProblem {
 		"waiting for the mirror to copy stream %s; only a new FelixStream creates it here, and only if FelixBroker %s has spec.mirror.createStreams", name, s.broker.Name)
 }
 
-// decideStandby returns the decision for a standby, whose settings and groups only the mirror may change. The
-// FelixStream adopts it nevertheless, because the brokers check Kubernetes permissions on the owner.
+// decideStandby returns the decision for a standby or a stream in a drill, which keeps the source's settings and groups.
+// The FelixStream adopts it nevertheless, because the brokers check Kubernetes permissions on the owner.
 func decideStandby(s *snapshot, d decision) decision {
 	// The status must record the standby first, so that protectCopiedRecords applies after a promotion.
 	if s.actual.Spec.Owner != ownerOf(s.stream) && s.stream.Status.Applied == standbyHash(s.stream) {
@@ -78,12 +88,16 @@ func decideStandby(s *snapshot, d decision) decision {
 			d = adoption
 		}
 	}
+	reason, keeps := v1alpha1.ReasonStandby, "a standby keeps its source's %s until it is promoted"
+	if !s.actual.Mirror.Standby {
+		reason, keeps = v1alpha1.ReasonDrill, "the operator changes no %s during a drill"
+	}
 	want, unresolvable := targetSpec(s.stream, s.actual.Spec)
 	_, diffs := diffSpec(want, s.actual.Spec)
 	if difference := cmp.Or(unresolvable, extraShards(want, s.actual.Spec), strings.Join(diffs, "; ")); difference != "" {
-		d.settingsProblem = newProblem(v1alpha1.ReasonStandby, "a standby keeps its source's settings until it is promoted: it has %s", difference)
+		d.settingsProblem = newProblem(reason, keeps+": the stream has %s", "settings", difference)
 	}
-	d.groups = &status.GroupsObservation{Problem: newProblem(v1alpha1.ReasonStandby, "a standby keeps its source's consumer groups until it is promoted")}
+	d.groups = &status.GroupsObservation{Problem: newProblem(reason, keeps, "consumer groups")}
 	return d
 }
 

@@ -119,7 +119,7 @@ func (r *Reconciler) requeueDelay(s *snapshot, d decision) time.Duration {
 		return slowRetryInterval
 	case d.retry:
 		return r.cfg.RetryInterval
-	case s.actual != nil && s.actual.Mirror.Standby: // a resync replaces it with a stream that has no owner
+	case s.actual != nil && isCopy(s.actual): // a resync replaces it with a stream that has no owner
 		return r.cfg.RetryInterval
 	case precheck(s) != nil:
 		return 0 // do not poll, because a fix creates or changes an object, which triggers a reconcile

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
@@ -145,12 +146,14 @@ func TestNewStreamAfterSwitch(t *testing.T) {
 		role   admin.Mirror
 		advice string // empty if the stream is created
 	}{
-		"the former source":     {v1alpha1.Mirror{CreateStreams: true}, admin.Mirror{Standby: true, Peer: "west", Turn: 1}, "remove spec.mirror.createStreams"},
-		"the promoted cluster":  {v1alpha1.Mirror{}, admin.Mirror{Peer: "east", Turn: 1}, "then set it on FelixBroker metrics"},
-		"after the advice":      {v1alpha1.Mirror{CreateStreams: true}, admin.Mirror{Peer: "east", Turn: 1}, ""},
-		"a standby cluster":     {v1alpha1.Mirror{}, admin.Mirror{Standby: true, Peer: "east", Turn: 2}, "waiting for the mirror"},
-		"unswitched standbys":   {v1alpha1.Mirror{CreateStreams: true}, admin.Mirror{Standby: true, Peer: "east"}, ""},
-		"an unmirrored new one": {v1alpha1.Mirror{CreateStreams: true, Streams: []string{"team/default/old"}}, admin.Mirror{Standby: true, Peer: "west", Turn: 1}, ""},
+		"the former source":      {v1alpha1.Mirror{CreateStreams: true}, admin.Mirror{Standby: true, Peer: "west", Turn: 1}, "remove spec.mirror.createStreams"},
+		"the promoted cluster":   {v1alpha1.Mirror{}, admin.Mirror{Peer: "east", Turn: 1}, "then set it on FelixBroker metrics"},
+		"after the advice":       {v1alpha1.Mirror{CreateStreams: true}, admin.Mirror{Peer: "east", Turn: 1}, ""},
+		"a standby cluster":      {v1alpha1.Mirror{}, admin.Mirror{Standby: true, Peer: "east", Turn: 2}, "waiting for the mirror"},
+		"a drill":                {v1alpha1.Mirror{}, admin.Mirror{Peer: "east", Turn: 1, Reason: admin.RoleDrill}, "waiting for the mirror"},
+		"a drill after a switch": {v1alpha1.Mirror{CreateStreams: true}, admin.Mirror{Peer: "west", Turn: 2, Reason: admin.RoleDrill}, "remove spec.mirror.createStreams from"},
+		"unswitched standbys":    {v1alpha1.Mirror{CreateStreams: true}, admin.Mirror{Standby: true, Peer: "east"}, ""},
+		"an unmirrored new one":  {v1alpha1.Mirror{CreateStreams: true, Streams: []string{"team/default/old"}}, admin.Mirror{Standby: true, Peer: "west", Turn: 1}, ""},
 	} {
 		w, c := newMirroredEnv(t, tc.mirror, newStream())
 		c.role = tc.role
@@ -203,5 +206,52 @@ func TestMirroredStreamIsDeleted(t *testing.T) {
 		if exists := c.orders(t) != nil; exists || !w.isDeleted("orders") {
 			t.Errorf("resuming a deletion %s: got stream exists = %t and FelixStream deleted = %t, want false and true", name, exists, w.isDeleted("orders"))
 		}
+	}
+}
+
+// The tombstone of a stream that a failover promoted keeps the mirror from copying a returning source. A demotion would
+// erase that, and no switch can begin while the source is lost.
+func TestDeletionAfterFailover(t *testing.T) {
+	for healthy, want := range map[metav1.ConditionStatus]bool{metav1.ConditionTrue: true, metav1.ConditionFalse: false} {
+		s := &snapshot{now: noon, stream: newStream(deleted(v1alpha1.StreamDelete, 0)), broker: newBroker()}
+		s.broker.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionMirrorHealthy, Status: healthy}}
+		s.actual = clusterStream(s.stream)
+		s.actual.Mirror = admin.Mirror{Peer: "east", Turn: 1, Forced: true, Reason: admin.RoleFailover}
+		if d := decideDeletion(s); d.call != callDelete || (d.fence != nil) != want {
+			t.Errorf("decideDeletion with MirrorHealthy %s = call %d after demotion %+v, want a deletion and a demotion = %t", healthy, d.call, d.fence, want)
+		}
+	}
+}
+
+func TestDrillIsTreatedAsStandby(t *testing.T) {
+	strict := newStream(withDeletePolicy, func(s *v1alpha1.FelixStream) { s.Spec.Retention.MaxAge = &metav1.Duration{Duration: time.Minute} })
+	w, c := newMirroredEnv(t, v1alpha1.Mirror{CreateStreams: true}, strict)
+	c.role = admin.Mirror{Peer: "east", Turn: 1, Forced: true, Reason: admin.RoleDrill}
+	c.add(t, newStream(), admin.Owner{})
+	want := c.orders(t).Spec
+	want.Owner = ownerOf(strict)
+	w.reconcile("orders")
+	w.edit("orders", func(s *v1alpha1.FelixStream) { s.Spec.Compression = "Zstd" })
+	for range 3 {
+		w.reconcile("orders")
+	}
+	if got := c.orders(t).Spec; got != want {
+		t.Errorf("settings during a drill = %#v, want the copied settings and the owner: %#v", got, want)
+	}
+	if s := w.stream("orders").Status; s.State != v1alpha1.ReasonDrill || !meta.IsStatusConditionTrue(s.Conditions, v1alpha1.ConditionReady) {
+		t.Errorf("status during a drill = %s with %+v, want Drill and Ready", s.State, s.Conditions)
+	}
+
+	testkit.Must(t, c.DeleteStreamIf(t.Context(), want.Name, admin.StreamCondition{}))
+	w.reconcile("orders")
+	if got := c.orders(t); got != nil {
+		t.Fatalf("reconciling while the drill ends: got stream %+v, want none", got.Spec)
+	}
+
+	c.add(t, newStream(), want.Owner)
+	w.remove(w.stream("orders"))
+	w.reconcile("orders")
+	if exists := c.orders(t) != nil; !exists || !w.isDeleted("orders") {
+		t.Errorf("deleting the FelixStream in a drill: got stream exists = %t and FelixStream deleted = %t, want true and true", exists, w.isDeleted("orders"))
 	}
 }

@@ -40,7 +40,7 @@ func observation(s *snapshot, d decision) status.StreamObservation {
 	}
 	want, _ := targetSpec(s.stream, s.actual.Spec)
 	switch _, diffs := diffSpec(want, s.actual.Spec); {
-	case s.actual.Mirror.Standby:
+	case isCopy(s.actual):
 		o.Applied = standbyHash(s.stream)
 	case o.Settings != nil && len(diffs) > 0 && d.call == callUpdate:
 		o.Settings = newProblem(o.Settings.Reason, "%s; the stream still has %s", o.Settings.Message, strings.Join(diffs, "; "))

@@ -100,7 +100,7 @@ func streamConvergence(s *v1alpha1.FelixStream, o StreamObservation) convergence
 		switch c.Reason {
 		case v1alpha1.ReasonHibernated:
 			return converged(c.Reason, c.Message)
-		case v1alpha1.ReasonStandby, v1alpha1.ReasonExtraShards:
+		case v1alpha1.ReasonStandby, v1alpha1.ReasonDrill, v1alpha1.ReasonExtraShards:
 			result = converged(c.Reason, c.Message)
 		case v1alpha1.ReasonDrifted:
 			if kind == v1alpha1.ConditionReady {
@@ -127,7 +127,7 @@ func streamState(conditions []metav1.Condition) string {
 		return "Rejected"
 	case reconciling.Status == metav1.ConditionTrue:
 		return "Reconciling"
-	case ready.Reason == v1alpha1.ReasonStandby, ready.Reason == v1alpha1.ReasonHibernated:
+	case ready.Reason == v1alpha1.ReasonStandby, ready.Reason == v1alpha1.ReasonDrill, ready.Reason == v1alpha1.ReasonHibernated:
 		return ready.Reason
 	case meta.IsStatusConditionFalse(conditions, v1alpha1.ConditionMatchesSpec):
 		return "Differs"

@@ -156,6 +156,9 @@ func streamReady(s *v1alpha1.FelixStream, o StreamObservation) metav1.Condition 
 	if len(bad) == 0 && o.Actual.Mirror.Standby {
 		return trueCondition(v1alpha1.ReasonStandby, "the stream serves reads, and rejects writes until it is promoted")
 	}
+	if len(bad) == 0 && o.Actual.Mirror.Reason == admin.RoleDrill {
+		return trueCondition(v1alpha1.ReasonDrill, "the stream accepts writes, which 'kubectl felix mirror drill end' discards")
+	}
 	if len(bad) == 0 {
 		return trueCondition(v1alpha1.ReasonServing, "")
 	}

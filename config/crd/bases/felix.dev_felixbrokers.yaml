@@ -1267,7 +1267,8 @@ spec:
                   createStreams:
                     description: |-
                       If true, a new FelixStream creates its stream here instead of waiting for the mirror to copy it. When two clusters
-                      mirror each other, set it only on the one that receives writes. It promotes nothing. Defaults to false.
+                      mirror each other, set it only on the one that receives writes. It promotes nothing, and has no effect while all
+                      mirrored streams here are standbys after a switch or a failover. Defaults to false.
                     type: boolean
                   podTemplate:
                     description: Overrides for the mirror pod, which inherits the

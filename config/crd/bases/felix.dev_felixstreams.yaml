@@ -758,7 +758,7 @@ spec:
                 x-kubernetes-list-type: map
               state:
                 description: 'Summary of the conditions for kubectl get: Applied,
-                  Differs, Standby, Reconciling, Rejected, Stalled or Hibernated.'
+                  Differs, Standby, Drill, Reconciling, Rejected, Stalled or Hibernated.'
                 maxLength: 32
                 type: string
               streamID:
