@@ -53,7 +53,7 @@ becomes its standby. Repeat the command if it is interrupted.`,
 		Use: "resync [STREAM...]", Short: "Discard streams in this cluster and copy them again",
 		Example: "  kubectl felix mirror resync orders\n  kubectl felix mirror resync --all",
 	})
-	resync.Flags().Bool("all", false, "resync all streams that need it")
+	resync.Flags().Bool("all", false, "replace every stream whose state is Stopped")
 	export := a.inMirrorPod(&cobra.Command{
 		Use: "export STREAM", Short: "Print the records that only this cluster has, as JSON lines",
 		Example: "  kubectl felix mirror export orders > orders.jsonl",
