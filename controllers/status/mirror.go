@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/internal/format/mirrorstatus"
 )
@@ -113,6 +114,7 @@ func reportCondition(r *mirrorstatus.Report) conditionState {
 	lagging := describe(func(s mirrorstatus.Stream) bool {
 		return s.State != mirrorstatus.Writable && s.LagSeconds > maxMirrorLag.Seconds()
 	})
+	drills := describe(func(s mirrorstatus.Stream) bool { return s.RoleReason == admin.RoleDrill })
 	for _, p := range []struct{ reason, summary, detail string }{
 		{v1alpha1.ReasonMirrorStopped, "copying has stopped for ", in(mirrorstatus.Stopped)},
 		{v1alpha1.ReasonSourceUnreachable, "the mirror cannot list the source's streams: ", r.SourceError},
@@ -120,6 +122,7 @@ func reportCondition(r *mirrorstatus.Report) conditionState {
 		{v1alpha1.ReasonPromoting, "a promotion has not finished for ", in(mirrorstatus.Promoting)},
 		{v1alpha1.ReasonLagging, "the lag exceeds a minute for ", lagging},
 		{v1alpha1.ReasonFailed, "copying is being retried for ", in(mirrorstatus.Retrying)},
+		{v1alpha1.ReasonDrill, "copying is suspended for ", drills},
 		{v1alpha1.ReasonMirrorStarting, "copying has not begun for ", in(mirrorstatus.Pending, mirrorstatus.Standby)},
 	} {
 		if p.detail != "" {

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/format/mirrorstatus"
 )
 
@@ -24,6 +25,11 @@ func reportOf(state mirrorstatus.State, lag float64, reason string) *mirrorstatu
 		{Name: "a/b/c", State: state, Reason: reason, LagSeconds: lag, LagRecords: uint64(lag)},
 		{Name: "a/b/d", State: mirrorstatus.Writable, LagSeconds: 900},
 	}}
+}
+
+func withDrill(r *mirrorstatus.Report) *mirrorstatus.Report {
+	r.Streams[1].RoleReason, r.Streams[1].Reason = admin.RoleDrill, "end it"
+	return r
 }
 
 func TestMirrorCondition(t *testing.T) {
@@ -45,6 +51,8 @@ func TestMirrorCondition(t *testing.T) {
 		{Mirror{Report: reportOf(mirrorstatus.Retrying, 0, "disk full")}, "False Failed", "disk full"},
 		{Mirror{Report: reportOf(mirrorstatus.Pending, 0, "")}, "False MirrorStarting", "a/b/c"},
 		{Mirror{Report: reportOf(mirrorstatus.Copying, 61, "")}, "False Lagging", "a/b/c"},
+		{Mirror{Report: withDrill(reportOf(mirrorstatus.Copying, 1, ""))}, "False Drill", "a/b/d: end it"},
+		{Mirror{Report: withDrill(reportOf(mirrorstatus.Stopped, 1, ""))}, "False MirrorStopped", "a/b/c"},
 		{Mirror{Report: reportOf(mirrorstatus.Copying, 1, ""), Expiry: now.AddDate(0, 0, 13)}, "False ExpiringSoon", "Secret east"},
 		{Mirror{Report: reportOf(mirrorstatus.Copying, 1, ""), Expiry: now.AddDate(0, 0, 15)}, "True AsExpected", ""},
 	} {

@@ -293,7 +293,7 @@ groups:
           description: No backup has succeeded for spec.backup.staleAfter. Check status.backup and the backup Jobs.
           runbook: docs/operations/alerts.md#felixbackupstale
       - alert: FelixMirrorUnhealthy
-        expr: felix_operator_broker_condition{condition="MirrorHealthy"} == 0 unless on (namespace, name) felix_operator_broker_hibernated == 1
+        expr: felix_operator_broker_condition{condition="MirrorHealthy"} == 0 unless on (namespace, name) felix_operator_broker_hibernated == 1 unless on (namespace) felix_mirror_drill == 1
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -308,6 +308,14 @@ groups:
           summary: Standby stream {{ $labels.stream }} is falling behind its source.
           description: A forced promotion would lose the newer records. Run kubectl felix mirror status.
           runbook: docs/operations/alerts.md#felixmirrorlagging
+      - alert: FelixMirrorDrillNotEnded
+        expr: max by (namespace, stream) (felix_mirror_drill) == 1
+        for: 4h
+        labels: {severity: warning}
+        annotations:
+          summary: Stream {{ $labels.stream }} has been in a failover drill for four hours.
+          description: Production is not copied during a drill. Run kubectl felix mirror drill end, which discards the drill's records.
+          runbook: docs/operations/alerts.md#felixmirrordrillnotended
       - alert: FelixMirrorStopped
         expr: max by (namespace, stream) (felix_mirror_stopped) == 1
         for: 2m
