@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
@@ -19,7 +21,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestMirrorFailover follows docs/operations/mirroring.md: it switches over and back under load, then loses a cluster.
+// TestMirrorFailover follows docs/operations/mirroring.md: it switches over and back under load, holds a drill, loses a
+// cluster and fails back. It reapplies the manifests after each step, as a deployment tool would.
 // Both FelixBrokers are in one namespace, because the namespace is the streams' tenant.
 func TestMirrorFailover(t *testing.T) {
 	long(t)
@@ -28,7 +31,7 @@ func TestMirrorFailover(t *testing.T) {
 	l := east.startLoad(t, func(p *corev1.Pod) {
 		c := &p.Spec.Containers[0]
 		c.Args = append(c.Args, "--stream", "default/"+streamName, "--sites", "east,west", "--rate", "20")
-		for _, b := range []*broker{east, west} {
+		for _, b := range []*site{east, west} {
 			for _, v := range b.loadPod("load").Spec.Volumes {
 				mount := corev1.VolumeMount{Name: b.name + "-" + v.Name, MountPath: "/sites/" + b.name + "/" + v.Name}
 				v.Name = mount.Name
@@ -36,14 +39,14 @@ func TestMirrorFailover(t *testing.T) {
 			}
 		}
 	})
-	for _, move := range []struct{ from, to *broker }{{east, west}, {west, east}} {
+	for _, move := range []struct{ from, to *site }{{east, west}, {west, east}} {
 		l.awaitReaders(t)
 		move.to.awaitStandby(t)
 		t.Log(move.to.felix(t, move.to.mirror("promote", "--all")))
 		move.from.requireFailure(t, []string{"pub", move.from.stream, "rejected", "--account", "load"}, "standby")
 		testkit.Must(t, l.post("move"))
-		move.from.createStreams(t, false)
-		move.to.createStreams(t, true)
+		move.from.createStreams, move.to.createStreams = false, true
+		reapply(t, move.from, move.to)
 		move.from.awaitStream(t, felixv1.ReasonStandby)
 		move.to.awaitStream(t, felixv1.ReasonServing)
 	}
@@ -53,33 +56,100 @@ func TestMirrorFailover(t *testing.T) {
 		t.Fatalf("switching over and back: %q, want every record; %q", wrong, r.Trouble)
 	}
 	measured("mirror: records that each of four readers received across two switches", r.Acked)
+	drill(t, east, west)
+	failOverAndBack(t, east, west)
+
+	testkit.Must(t, kube.Delete(suiteCtx, east.streamObject(east.stream, felixv1.DurabilityQuorum)))
+	west.awaitStatus(t, "Stopped", "deleted")
+}
+
+// drill writes to both clusters during a drill in west, and checks that only east's record remains afterwards.
+func drill(t *testing.T, east, west *site) {
+	t.Helper()
+	west.awaitStandby(t)
+	west.felix(t, []string{"sub", west.stream, "--from", "earliest", "--to-end", "--account", namedAccount})
+	t.Log(west.felix(t, west.mirror("drill", "start", "--yes")))
+	west.felix(t, []string{"pub", west.stream, "practice", "--account", namedAccount})
+	reapply(t, east, west)
+	west.awaitStream(t, felixv1.ReasonDrill)
+	west.awaitMirror(t, felixv1.ReasonDrill, 0)
+	east.felix(t, []string{"pub", east.stream, "production", "--account", "load"})
+	if out := west.felix(t, west.mirror("export", streamName)); strings.Count(out, "\n") != 1 {
+		t.Errorf("mirror export during the drill: got %q, want one record", out)
+	}
+	t.Log(west.felix(t, west.mirror("drill", "end", "--yes")))
+	reapply(t, east, west)
+	west.awaitStandby(t)
+}
+
+// failOverAndBack promotes west while east is down, and switches back after east's return. East keeps createStreams.
+func failOverAndBack(t *testing.T, east, west *site) {
+	t.Helper()
 	copied := east.records(t, east.stream)
 	west.awaitRecords(t, copied)
-
 	east.felix(t, []string{"hibernate", east.name, "--wait"})
 	west.awaitMirror(t, felixv1.ReasonSourceUnreachable, 1)
 	west.requireFailure(t, west.mirror("promote", "--all", "--force"), "Continue?")
 	if out, errs, err := west.plugin("yes\n", west.mirror("promote", "--all", "--force")...); err != nil {
 		t.Fatalf("forced promotion: %v\n%s%s", err, out, errs)
 	}
+	reapply(t, east, west)
 	west.requireNewOffsets(t, copied, copied)
-	east.createStreams(t, false)
-	west.createStreams(t, true)
+
 	east.felix(t, []string{"wake", east.name})
 	east.settled(t, 3, 3*time.Minute)
+	east.awaitStream(t, felixv1.ReasonStandby)
 	east.awaitMirror(t, felixv1.ReasonMirrorStopped, 1)
-	t.Log(east.felix(t, east.mirror("resync", streamName, "--yes")))
+	reapply(t, east, west)
+	east.requireFailure(t, []string{"pub", east.stream, "rejected", "--account", "load"}, "standby")
+
+	t.Log(east.felix(t, east.mirror("resync", "--all", "--yes")))
+	reapply(t, east, west)
 	east.awaitStandby(t)
 	east.felix(t, east.mirror("promote", "--all"))
+	reapply(t, east, west)
 	east.awaitRecords(t, west.records(t, west.stream))
 	east.felix(t, []string{"pub", east.stream, "back", "--account", "load"})
+	east.awaitStream(t, felixv1.ReasonServing)
+}
+
+// namedAccount has a Role that names the sites' FelixStreams, whose names differ from that of their stream.
+const namedAccount = "named"
+
+// site is a FelixBroker with the mirroring settings of its manifest.
+type site struct {
+	*broker
+
+	sourceSecret  string
+	createStreams bool
+	access        felixv1.MirrorAccess
+}
+
+// reapply applies the FelixBroker and the FelixStream of each site.
+func reapply(t *testing.T, sites ...*site) {
+	t.Helper()
+	for _, s := range sites {
+		fb, stream := s.object(), s.streamObject(s.stream, felixv1.DurabilityQuorum)
+		fb.Spec.HTTP, fb.Spec.MirrorAccess = &felixv1.HTTPListener{}, &s.access
+		fb.Spec.Mirror = &felixv1.Mirror{SourceSecret: s.sourceSecret, CreateStreams: s.createStreams}
+		stream.Spec.StreamName, stream.Spec.Shards, stream.Spec.DeletionPolicy = streamName, shards, felixv1.StreamDelete
+		testkit.Must(t, kube.apply(suiteCtx, fb))
+		testkit.Must(t, kube.apply(suiteCtx, stream))
+	}
 }
 
 // mirroredPair creates two FelixBrokers that mirror each other and declare the same stream. West reaches east at an
 // address that east's certificate lacks, as it would from another Kubernetes cluster.
-func mirroredPair(t *testing.T, namespace string) (east, west *broker) {
+func mirroredPair(t *testing.T, namespace string) (east, west *site) {
 	t.Helper()
-	east, west = &broker{namespace: namespace, name: "east", stream: "east"}, &broker{namespace: namespace, name: "west", stream: "west"}
+	east = &site{
+		broker: &broker{namespace: namespace, name: "east", stream: "east"}, sourceSecret: "west-source", createStreams: true,
+		access: felixv1.MirrorAccess{Type: "NodePort", SourceRanges: []string{"0.0.0.0/0"}},
+	}
+	west = &site{
+		broker: &broker{namespace: namespace, name: "west", stream: "west"}, sourceSecret: "east-source",
+		access: felixv1.MirrorAccess{Namespaces: []string{namespace}},
+	}
 	testkit.Must(t, kube.clearNamespace(suiteCtx, namespace))
 	testkit.Must(t, kube.createNamespace(suiteCtx, namespace))
 	t.Cleanup(func() {
@@ -91,15 +161,11 @@ func mirroredPair(t *testing.T, namespace string) (east, west *broker) {
 		}
 	})
 	testkit.Must(t, east.grant(suiteCtx, "load", "publish", "subscribe"))
-	create := func(b *broker, mirror felixv1.Mirror, access felixv1.MirrorAccess) {
-		fb, stream := b.object(), b.streamObject(b.stream, felixv1.DurabilityQuorum)
-		fb.Spec.HTTP, fb.Spec.Mirror, fb.Spec.MirrorAccess = &felixv1.HTTPListener{}, &mirror, &access
-		stream.Spec.StreamName, stream.Spec.Shards = streamName, shards
-		testkit.Must(t, kube.Create(suiteCtx, fb, owner))
-		testkit.Must(t, kube.Create(suiteCtx, stream, owner))
-	}
-	create(east, felixv1.Mirror{SourceSecret: "west-source", CreateStreams: true}, felixv1.MirrorAccess{Type: "NodePort", SourceRanges: []string{"0.0.0.0/0"}})
-	create(west, felixv1.Mirror{SourceSecret: "east-source"}, felixv1.MirrorAccess{Namespaces: []string{namespace}})
+	testkit.Must(t, east.grant(suiteCtx, namedAccount, "publish", "subscribe"))
+	testkit.Must(t, kube.apply(suiteCtx, &rbacv1.Role{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: namedAccount}, Rules: []rbacv1.PolicyRule{{
+		APIGroups: []string{"felix.dev"}, Resources: []string{"felixstreams"}, ResourceNames: []string{east.stream, west.stream}, Verbs: []string{"publish", "subscribe"},
+	}}}))
+	reapply(t, east, west)
 	east.settled(t, 3, 4*time.Minute)
 	west.awaitStream(t, felixv1.ReasonAwaitingMirror)
 	var service corev1.Service
@@ -123,22 +189,23 @@ func (b *broker) mirror(args ...string) []string {
 	return append(append([]string{"mirror"}, args...), "--broker", b.name)
 }
 
-func (b *broker) createStreams(t *testing.T, create bool) {
-	t.Helper()
-	b.patch(t, fmt.Sprintf(`{"spec":{"mirror":{"createStreams":%t}}}`, create))
-}
-
 // awaitStandby waits until every shard of the standby has a leader and follows the source, as a promotion requires.
 func (b *broker) awaitStandby(t *testing.T) {
 	t.Helper()
 	b.awaitMirror(t, felixv1.ReasonAsExpected, 1)
 	b.awaitStream(t, felixv1.ReasonStandby)
-	eventually(t, time.Minute, "the standby follows its source", func(context.Context) error {
+	b.awaitStatus(t, "Copying")
+}
+
+// awaitStatus waits until `mirror status` lists the stream and prints all of texts.
+func (b *broker) awaitStatus(t *testing.T, texts ...string) {
+	t.Helper()
+	eventually(t, time.Minute, fmt.Sprintf("the mirror of %s reports %q", b.name, texts), func(context.Context) error {
 		out, errs, err := b.plugin("", b.mirror("status")...)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, errs)
 		}
-		return containsAll(out+errs, streamName, "Copying")
+		return containsAll(out+errs, append(texts, streamName)...)
 	})
 }
 
