@@ -107,7 +107,7 @@ nothing to copy. After 30s the state becomes Unconfirmed.`,
 		Example: "  felix mirror status --source east.yaml\n  felix mirror status --source east.yaml --check",
 	}
 	output := outputFlag(cmd)
-	check := cmd.Flags().Bool("check", false, "exit with status 1 if a stream is not being copied, or its group positions are held back")
+	check := cmd.Flags().Bool("check", false, "exit with status 1 if a stream is not protected")
 	return a.withMirror(cmd, func(ctx context.Context, m *mirrorSession) error {
 		sourceErr := m.loadSource()
 		if sourceErr != nil && cmd.Flags().Changed("source") {
@@ -144,7 +144,8 @@ func checkMirror(report mirrorstatus.Report) error {
 		if s.PositionsHeldBy != "" {
 			problems = append(problems, "the group positions of "+s.Name+" are held back")
 		} else if !s.IsProtected() {
-			problems = append(problems, s.Name+" is "+string(s.State))
+			problem, _, _ := strings.Cut(s.Reason, ";")
+			problems = append(problems, strings.TrimSuffix(s.Name+" is "+string(s.State)+": "+problem, ": "))
 		}
 	}
 	const shown = 5
@@ -152,7 +153,7 @@ func checkMirror(report mirrorstatus.Report) error {
 		problems = append(problems[:shown], fmt.Sprint("and ", len(problems)-shown, " more"))
 	}
 	if len(problems) > 0 {
-		return errors.New("mirror status --check: " + strings.Join(problems, ", "))
+		return errors.New("mirror status --check: " + strings.Join(problems, "; "))
 	}
 	return nil
 }

@@ -122,7 +122,7 @@ or for the former source after a forced promotion. 'felix mirror export' prints 
 		Example: "  felix mirror resync orders --source west.yaml\n  felix mirror resync --all --source west.yaml",
 		Args:    func(_ *cobra.Command, args []string) error { return checkStreamsOrAll(args, all) },
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "replace every stream whose state is Stopped")
+	cmd.Flags().BoolVar(&all, "all", false, "replace every stopped standby, and every stream that a failover has replaced")
 	return a.withProcedure(cmd, mirror.Runbook.Resync)
 }
 

@@ -27,7 +27,7 @@ func (p pair) holdsResults() bool {
 	case p.dst == nil:
 		return decide(p).copies
 	}
-	return p.dst.Mirror.Standby
+	return p.dst.Mirror.Standby || isDrill(p.dst) // a failover would keep the drill's stream
 }
 
 // newCut returns a cut of the named streams, whose offsets the caller fills in. It returns false if no cut can be reached.
@@ -100,6 +100,8 @@ func (c catalogs) noteBlocker(names []admin.Name, streams []mirrorstatus.Stream,
 	condition := string(blocker.State)
 	if blocker.State == mirrorstatus.Copying {
 		condition = "behind"
+	} else if blocker.RoleReason == admin.RoleDrill {
+		condition = "in a drill"
 	}
 	for i, name := range names {
 		if s := &streams[i]; s != blocker && s.State == mirrorstatus.Copying && c.pair(name).holdsResults() {

@@ -13,7 +13,7 @@ const (
 	resyncOrForce   = "; 'felix mirror resync' discards the standby, and 'felix mirror promote --force' makes it writable"
 	repeatPromotion = "no cluster accepts writes until the promotion ends; if it was interrupted, repeat "
 	repeatAbort     = "no cluster accepts writes until the switch is aborted; if that was interrupted, repeat 'felix mirror abort'"
-	exportAndResync = "save its extra records with 'felix mirror export', and then discard them with 'felix mirror resync'"
+	twoWriters      = "both clusters accept writes after a forced promotion; "
 
 	incompleteReason = "the first copy is incomplete"
 	deletedReason    = "the source was deleted or recreated, or its token could not see it"
@@ -178,7 +178,7 @@ func decideWritable(p pair) verdict {
 	case isDrill(p.src):
 		return idle(mirrorstatus.Writable, otherDrill)
 	case p.src.Mirror.Standby && wasFencedBy(p.src, p.dst):
-		return idle(mirrorstatus.Writable, "the former source is read-only and copies nothing; 'felix mirror resync'"+inOtherCluster+" discards its extra records")
+		return idle(mirrorstatus.Writable, "the former source is read-only and copies nothing; 'felix mirror status'"+inOtherCluster+" shows how to resync it")
 	case p.src.Mirror.Standby:
 		return idle(mirrorstatus.Writable, "")
 	case p.failoverLeftStranger():
@@ -191,10 +191,14 @@ func decideWritable(p pair) verdict {
 		return verdict{state: mirrorstatus.Writable, fences: true, reason: "the former source still accepts writes; a running mirror or 'felix mirror promote --force' makes it read-only"}
 	case p.reversed().failoverSupersedes():
 		return stop("both clusters accept writes after a failover; a running mirror or 'felix mirror promote --force'" + inOtherCluster + " makes this stream read-only")
+	case p.reversed().needsFence():
+		return stop(twoWriters + "if the other cluster is production, 'felix mirror promote --force'" + inOtherCluster + " makes this stream read-only; " +
+			"if this one is, 'felix mirror resync'" + inOtherCluster + " discards that stream")
 	case p.src.Mirror.Turn >= p.dst.Mirror.Turn:
-		return stop("both clusters accept writes after a forced promotion; if the other cluster is production, " + exportAndResync)
+		return stop(twoWriters + "if the other cluster is production, " + p.discardAdvice())
 	case p.dst.Mirror.Forced:
-		return idle(mirrorstatus.Writable, "the former source still accepts writes; if this cluster is production, repeat 'felix mirror promote --force' to make the source read-only")
+		return idle(mirrorstatus.Writable, "the former source still accepts writes; if this cluster is production, 'felix mirror promote --force' makes the source read-only; "+
+			"after a drill, 'felix mirror resync' discards this stream")
 	}
 	return idle(mirrorstatus.Writable, "") // the source was listed before its demotion
 }
@@ -211,7 +215,7 @@ func decideStandby(p pair) verdict {
 	case isDrill(p.src):
 		return idle(mirrorstatus.Stopped, "the other cluster's stream is in a drill, and no production stream accepts writes; 'felix mirror promote --force' makes this one writable")
 	case wasFencedBy(p.dst, p.src):
-		return idle(mirrorstatus.Stopped, fencedReason+"; "+exportAndResync)
+		return idle(mirrorstatus.Stopped, fencedReason+"; "+p.discardAdvice())
 	case dst.Peer != p.src.Incarnation && p.src.Restore.Source != "":
 		return stop("the source was restored from a backup")
 	case dst.Peer != p.src.Incarnation:
@@ -241,6 +245,17 @@ func decideStandby(p pair) verdict {
 		return idle(mirrorstatus.Retrying, repeatPromotion+"'felix mirror promote'"+inOtherCluster+abortAdvice(dst, inOtherCluster))
 	}
 	return idle(mirrorstatus.Retrying, "both streams are standbys; make one writable with 'felix mirror promote --force'")
+}
+
+// discardAdvice tells how to replace the target's stream, which can have records of its own, with a standby.
+func (p pair) discardAdvice() string {
+	switch {
+	case p.dst.Spec.Durability == string(catalog.Postgres):
+		return "a Postgres stream cannot be copied again, so mirror its successor under another name"
+	case logShards(p.dst) == 0:
+		return "discard it with 'felix mirror resync'"
+	}
+	return "save its extra records with 'felix mirror export', and then discard them with 'felix mirror resync'"
 }
 
 // abortAdvice returns "" if the demoted stream's release or format version cannot abort a switch.

@@ -55,7 +55,7 @@ func (m *Mirror) sharedEnd(ctx context.Context, p pair, i int) (end uint64, know
 		return 0, false, nil
 	case decide(p).copies:
 		return min(src.NextOffset, dst.NextOffset), true, nil
-	case p.dst.Mirror.Forced && !p.src.Mirror.Forced && p.dst.Mirror.Turn > p.src.Mirror.Turn && p.dst.Mirror.Peer == p.src.Incarnation:
+	case isDrill(p.dst) && p.src.Mirror.Turn < p.dst.Mirror.Turn:
 		return src.NextOffset, true, nil // the target's own records follow its gap
 	}
 	// A forced promotion of the source has appended a gap to what it had copied. The gap covers the end of the target.
@@ -77,20 +77,24 @@ func readRecords(ctx context.Context, c *admin.Client, ref admin.ShardRef, from 
 	return records, &page, err
 }
 
-// Scan visits the records of a shard from about Extra.From to the end that Extra.Stream shows. The first batch can
+// Scan visits the records of a shard from about Extra.From to the end that its leader first reports. The first batch can
 // begin earlier.
 func (e *Extra) Scan(ctx context.Context, shard int, visit func(seglog.Record) error) error {
 	ref := sourceRef(e.Stream, shard)
 	ref.MaxBytes = minPageBytes // the caller may scan all shards at once
-	bounds := e.Stream.Shards[shard]
-	for from := max(e.From[shard], bounds.OldestOffset); from < bounds.NextOffset; {
+	from := min(e.From[shard], e.Stream.Shards[shard].NextOffset)
+	for end, first := uint64(0), true; first || from < end; first = false {
 		records, page, err := readRecords(ctx, e.client, ref, from)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
+		}
+		if first {
+			from, end = max(from, page.OldestOffset), page.NextOffset
+		}
+		switch {
 		case page.OldestOffset > from:
 			return fmt.Errorf("offsets %d to %d were removed during the export", from, page.OldestOffset-1)
-		case len(records) == 0:
+		case len(records) == 0 && from < end:
 			return fmt.Errorf("offset %d: %w", from, logpage.ErrNoRecords)
 		}
 		for _, r := range records {

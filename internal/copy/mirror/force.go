@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -50,7 +52,7 @@ func (m *Mirror) PreviewForce(ctx context.Context, names ...admin.Name) ([]Plan,
 			return nil, wrap("promote "+name.String(), err)
 		}
 		p := pair{source.streams[name], dst}
-		if source.streams != nil && decide(p).orphaned {
+		if source.streams != nil && decide(p).orphaned && dst.Mirror.Reason != admin.RoleIncomplete {
 			dst.Mirror.Reason = admin.RoleSourceDeleted // as a running mirror stores it
 		}
 		plans[i].Delayed = unavailableShard(dst, "target") != ""
@@ -100,7 +102,9 @@ func (m *Mirror) lacksKeys(ctx context.Context, dst *admin.Stream) bool {
 func (m *Mirror) force(ctx context.Context, p pair) error {
 	reason := admin.RoleFailover
 	if m.KeepSource {
-		reason = admin.RoleDrill
+		if reason = admin.RoleDrill; !canDiscard(p) {
+			reason = ""
+		}
 	}
 	err := m.forceAs(ctx, p, reason)
 	if lacksReasons(err) {
@@ -108,6 +112,13 @@ func (m *Mirror) force(ctx context.Context, p pair) error {
 		return m.forceAs(ctx, p, "")
 	}
 	return err
+}
+
+// canDiscard reports whether the end of a drill could replace the standby without destroying records that only it has.
+func canDiscard(p pair) bool {
+	role := p.dst.Mirror
+	return p.dst.Spec.Durability != string(catalog.Postgres) && role.Stopped == "" && !role.Demoted && role.Reason != admin.RoleSourceDeleted &&
+		(p.src == nil || decide(p).state != mirrorstatus.Stopped)
 }
 
 // forceAs promotes by force, and stores the reason unless it is empty.
@@ -154,6 +165,9 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 	}
 	if p.dst.Mirror.Reason == admin.RoleIncomplete {
 		add("%s, so it can lack old records as well as recent ones", incompleteReason)
+		if !reachable {
+			add("if its source was deleted during that copy, the promotion brings deleted records back")
+		}
 	}
 	orphaned := p.dst.Mirror.Reason == admin.RoleSourceDeleted && !reachable
 	if orphaned {

@@ -18,7 +18,8 @@ func shardOf(st *admin.Stream, i int) (_ admin.Shard, known bool) {
 		return admin.Shard{}, false
 	}
 	s := st.Shards[i]
-	return s, s.Error == "" && s.Reason == ""
+	leaderless := s.Group != 0 && s.Leader == "" && s.NextOffset == 0 // release 0.4.0 lists it as empty
+	return s, s.Error == "" && s.Reason == "" && !leaderless
 }
 
 // hasSeparateLogs reports whether the target's stream is not the source's standby, so that offsets cannot be compared.
@@ -60,7 +61,7 @@ func (p pair) lagRecords() (sum uint64) {
 func unavailableShard(st *admin.Stream, side string) string {
 	for i := range logShards(st) {
 		if s, known := shardOf(st, i); !known {
-			return fmt.Sprintf("shard %d of the %s is unavailable: %s", i, side, cmp.Or(s.Error, s.Reason))
+			return fmt.Sprintf("shard %d of the %s is unavailable: %s", i, side, cmp.Or(s.Error, s.Reason, "its Raft group has no leader"))
 		}
 	}
 	return ""

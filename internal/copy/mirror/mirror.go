@@ -23,7 +23,7 @@ const reasonNotFinalized = "not_finalized"
 
 var (
 	errSameCluster          = errors.New("the source and the target are the same cluster; --source must name the other cluster")
-	errDeletedAfterFailover = errors.New("the stream was deleted here after a failover; delete it in the other cluster too, or bring its old records back with 'felix mirror resync'")
+	errDeletedAfterFailover = errors.New("the stream was deleted here after a failover; to discard its records in the other cluster too, delete it in the other cluster; otherwise bring its old records back with 'felix mirror resync'")
 )
 
 // Mirror connects a target cluster to its source. Its fields must not change while it is in use.

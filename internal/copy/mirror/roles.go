@@ -16,10 +16,10 @@ const reasonBackoff = 60
 func wantedReason(p pair, backlog *admin.Stream) string {
 	switch v, role := decide(p), p.dst.Mirror; {
 	case !role.Standby || role.Promoting || role.Demoted:
-	case v.orphaned && !p.isAborting():
+	case v.orphaned && role.Reason != admin.RoleIncomplete: // backups depend on that mark
 		return admin.RoleSourceDeleted
 	case role.Reason == admin.RoleSourceDeleted && p.src != nil && p.src.Incarnation == role.Peer:
-		return admin.RoleIncomplete // it may have been, before it was marked
+		return ""
 	case !v.copies || p.src.Mirror.Standby:
 	case role.Reason == admin.RoleSwitchAborted, role.Reason == admin.RoleIncomplete && backlog != nil && hasReached(p.dst, backlog):
 		return ""

@@ -123,14 +123,17 @@ func (r Runbook) Resync(ctx context.Context) error {
 			return wrap("resync", err)
 		}
 		names = r.selectStreams(c, func(n admin.Name) bool {
-			s := c.status(n)
-			if s.State != mirrorstatus.Stopped {
+			p := c.pair(n)
+			v := decide(p)
+			if v.state != mirrorstatus.Stopped {
+				return v.state == mirrorstatus.Copying && r.isOvertaken(ctx, p)
+			}
+			// A writable stream may be production, unless a failover is known to have replaced it.
+			if checkResync(p) != nil || !p.dst.Mirror.Standby && !decide(p.reversed()).fences {
+				adminretry.Noticef(ctx, "%s is omitted: %s", n, v.reason)
 				return false
 			}
-			if err = checkResync(c.pair(n)); err != nil {
-				adminretry.Noticef(ctx, "%s is omitted: %s", n, s.Reason)
-			}
-			return err == nil
+			return true
 		})
 	}
 	if len(names) == 0 {

@@ -136,6 +136,7 @@ func TestPromotionWithoutAReasonIsNeverFenced(t *testing.T) {
 		west.follow(east).await(mirrorstatus.Writable, "still accepts writes")
 		east.follow(west).await(mirrorstatus.Stopped, "both clusters accept writes")
 		time.Sleep(5 * time.Second)
+		east.mustRun(west, Runbook.Resync, "is omitted")
 		east.publish("d")
 	})
 }
@@ -268,5 +269,44 @@ func TestForcedPromotionWarnsThatRetentionResumes(t *testing.T) {
 		if got := strings.Join(forceEffects(pair{dst: dst}, now.Add(-age), now, false), "; "); strings.Contains(got, "retention resumes") != want {
 			t.Errorf("effects for a copy that ended %s ago: got %q, want a warning: %t", age, got, want)
 		}
+	}
+}
+
+func TestStoppedStandbyDoesNotBecomeADrill(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		m := west.mirrorOf(east)
+		p, err := m.describePair(t.Context(), ordersName)
+		testkit.Must(t, err)
+		testkit.Must(t, m.updateRole(t.Context(), p.dst, admin.StandbyUpdate{Stopped: "the source has diverged"}))
+		_, err = m.run(t.Context(), Runbook.StartDrill, ordersName)
+		wantFailure(t, "start a drill", err, "diverged")
+		m.KeepSource = true
+		testkit.Must(t, m.ForcePromote(t.Context(), ordersName))
+		west.awaitRole(false, "")
+		if got, want := west.extraPayloads(east), []string{"a", "b", "c"}; !slices.Equal(got, want) {
+			t.Errorf("export: got %q, want %q", got, want)
+		}
+	})
+}
+
+func TestPartialDrillHoldsPositionsBack(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		east.create(admin.StreamSpec{Name: nameOf("results")})
+		forward := west.follow(east)
+		west.awaitRecordsOf(east)
+		west.mustRun(east, Runbook.StartDrill, "", nameOf("results"))
+		forward.await(mirrorstatus.Copying, "held back by dev/default/results, which is in a drill")
+		for _, s := range forward.report().Streams {
+			if s.IsProtected() {
+				t.Errorf("status during the drill: got %+v, want it unprotected", s)
+			}
+		}
+	})
+}
+
+func TestLeaderlessShardOfAnEarlierReleaseIsUnknown(t *testing.T) {
+	if _, known := shardOf(&admin.Stream{Shards: []admin.Shard{{Group: 1}}}, 0); known {
+		t.Errorf("shardOf a shard without a leader: got known offsets, want unknown ones")
 	}
 }

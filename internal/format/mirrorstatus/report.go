@@ -46,9 +46,10 @@ type Stream struct {
 	PositionsHeldBy string `json:"positions_held_by,omitempty"`
 }
 
-// IsProtected reports whether the stream is being copied with its group positions, or is writable and needs no copy.
+// IsProtected reports whether the stream is being copied with its group positions, or is in production. A reason
+// always describes something that needs attention, such as a drill, a second writer or an incomplete copy.
 func (s Stream) IsProtected() bool {
-	return (s.State == Copying || s.State == Standby || s.State == Writable) && s.PositionsHeldBy == ""
+	return (s.State == Copying || s.State == Standby || s.State == Writable) && s.Reason == "" && s.PositionsHeldBy == ""
 }
 
 // Item is a stream or cache that is not copied, or is copied only in part.
