@@ -75,7 +75,12 @@ func TestIncompleteStandbyIsMarkedAndReplacesNoCompleteCopy(t *testing.T) {
 				t.Errorf("%s: got the marks %v, want orders as incomplete", operation, got.Partial)
 			}
 		}
-		if got := r.restore(d, ordersAs("copy")).Streams[0].Warnings; len(got) != 1 || !strings.Contains(got[0], "partial copy") {
+		options := ordersAs("copy")
+		if _, err := r.Restore(t.Context(), d, options); err == nil || !strings.Contains(err.Error(), "--backup") {
+			t.Errorf("restore the newest backup: got %v, want an error that names --backup", err)
+		}
+		options.Backup = created.ID
+		if got := r.restore(d, options).Streams[0].Warnings; len(got) != 1 || !strings.Contains(got[0], "partial copy") {
 			t.Errorf("restore: got the warnings %q, want one about the partial copy", got)
 		}
 		r.wantKept("after the standby has caught up", backUp(standbyWith(d, "")))

@@ -115,6 +115,10 @@ func (r *Repository) selectSources(ctx context.Context, o *RestoreOptions) (sele
 		if slices.ContainsFunc(o.Streams, func(n admin.Name) bool { return !contains(n) }) {
 			continue
 		}
+		if i := slices.IndexFunc(sources, func(s *restoreSource) bool { return s.Partial != "" }); i >= 0 && o.Backup == "" {
+			return selection{}, fmt.Errorf("the newest backup, %s, took stream %s from %s; select a backup from 'felix backup list' with --backup",
+				id, sources[i].Spec.Name, sources[i].Partial.explain())
+		}
 		for i := 0; err == nil && !o.Until.IsZero() && i < len(sources); i++ {
 			sources[i].settle(o.Until)
 			err = r.warnSingleBackup(ctx, sources[i], o.Until)
