@@ -222,7 +222,7 @@ func (f *failover) failOver() {
 		f.deleteLedger()
 	}
 	for _, n := range lost.brokers {
-		n.Start()
+		n.Launch()
 	}
 	lost.settle()
 	lost.within(syncLimit, "a mirror makes the returned source read-only", func(context.Context) error {

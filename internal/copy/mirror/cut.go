@@ -27,7 +27,8 @@ func (p pair) holdsResults() bool {
 	case p.dst == nil:
 		return decide(p).copies
 	}
-	return p.dst.Mirror.Standby || isDrill(p.dst) // a failover would keep the drill's stream
+	// After a forced promotion, the source keeps results that the target will never receive.
+	return p.dst.Mirror.Standby || isDrill(p.dst) || p.needsFence() || wasFencedBy(p.src, p.dst)
 }
 
 // newCut returns a cut of the named streams, whose offsets the caller fills in. It returns false if no cut can be reached.
@@ -98,10 +99,13 @@ func (c catalogs) noteBlocker(names []admin.Name, streams []mirrorstatus.Stream,
 		return
 	}
 	condition := string(blocker.State)
-	if blocker.State == mirrorstatus.Copying {
+	switch {
+	case blocker.State == mirrorstatus.Copying:
 		condition = "behind"
-	} else if blocker.RoleReason == admin.RoleDrill {
+	case blocker.RoleReason == admin.RoleDrill:
 		condition = "in a drill"
+	case blocker.State == mirrorstatus.Writable:
+		condition = "promoted by force"
 	}
 	for i, name := range names {
 		if s := &streams[i]; s != blocker && s.State == mirrorstatus.Copying && c.pair(name).holdsResults() {

@@ -8,9 +8,10 @@
 //   - Only a conflict between the logs stops a standby permanently. Conflicts between the catalogs are recomputed on
 //     each pass, because a listing can be stale or come from the wrong cluster.
 //   - Buffered records and connections are limited by constants in limits.go.
+//   - A group's position is stored only after the records that all mirrored streams had when it was read.
 //   - Only a resync, which also ends a drill, deletes a stream.
 //   - Run makes a stream read-only only if the other stream stores that a failover has replaced it.
 //
-// decide.go and lag.go contain the decisions, as pure functions. Run owns a goroutine for each stream, which owns those
+// decide.go, cut.go and lag.go contain the decisions, as pure functions. Run owns a goroutine for each stream, which owns those
 // of its shards. The methods of Mirror are safe for concurrent use, and return only after their goroutines have ended.
 package mirror

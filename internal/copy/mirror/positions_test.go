@@ -213,8 +213,8 @@ func TestUncopiedStreamsDoNotHoldPositionsBack(t *testing.T) {
 		west.copyGroupsOnce(east)
 		east.create(admin.StreamSpec{Name: nameOf("unrelated")})
 		west.create(admin.StreamSpec{Name: nameOf("unrelated")})
-		testkit.Must(t, m.ForcePromote(ctx, nameOf("promoted")))
-		for _, name := range []string{"deleted", "promoted", "unselected", "memory", "unrelated"} {
+		testkit.Must(t, m.Promote(ctx, nameOf("promoted")))
+		for _, name := range []string{"deleted", "unselected", "memory", "unrelated"} {
 			_, err := east.Client().Publish(ctx, client.Stream{Namespace: "default", Name: name}, client.Message{Payload: []byte("x")})
 			testkit.Must(t, err)
 		}

@@ -165,9 +165,14 @@ func checkDrill(p pair) error {
 	case !p.dst.Mirror.Standby:
 		return errors.New("the stream is not a standby; start the drill in the other cluster")
 	case v.state != mirrorstatus.Copying || p.dst.Mirror.Demoted:
-		return errors.New(cmp.Or(v.reason, "the standby has not begun to follow its source"))
+		return errors.New(cmp.Or(v.reason, "the standby has not begun to follow its source; check 'felix mirror run', and repeat the command"))
 	}
 	return nil
+}
+
+// isSettling reports whether a standby that cannot begin a drill now could do so later.
+func isSettling(p pair) bool {
+	return p.dst.Spec.Durability != string(catalog.Postgres) && decide(p).state != mirrorstatus.Stopped
 }
 
 // StartDrill makes standbys writable, and leaves their sources in production.
@@ -178,10 +183,13 @@ func (r Runbook) StartDrill(ctx context.Context) error {
 	}
 	names := r.selectStreams(c, func(n admin.Name) bool {
 		p := c.pair(n)
-		if err = checkDrill(p); err != nil && (p.dst == nil || p.dst.Mirror.Standby) {
+		switch err := checkDrill(p); {
+		case err == nil, p.dst != nil && p.dst.Mirror.Standby && isSettling(p): // the latter fails the command below
+			return true
+		case p.dst == nil || p.dst.Mirror.Standby:
 			adminretry.Noticef(ctx, "%s is omitted: %v", n, err)
 		}
-		return err == nil
+		return false
 	})
 	if len(names) == 0 {
 		return errors.New("start a drill: no standby of the target is being copied")

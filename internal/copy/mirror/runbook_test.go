@@ -145,7 +145,7 @@ func TestFailoverNamesDeletedAndRecreatedStreams(t *testing.T) {
 	for _, recreated := range []bool{false, true} {
 		withRegions(t, func(t *testing.T, east, west *region) {
 			west.follow(east)
-			west.awaitRecordsOf(east)
+			west.awaitRole(true, "")
 			if testkit.Must(t, east.api.DeleteStream(t.Context(), ordersName)); recreated {
 				east.create(admin.StreamSpec{Name: ordersName})
 			}
@@ -290,23 +290,37 @@ func TestStoppedStandbyDoesNotBecomeADrill(t *testing.T) {
 	})
 }
 
-func TestPartialDrillHoldsPositionsBack(t *testing.T) {
-	withRegions(t, func(t *testing.T, east, west *region) {
-		east.create(admin.StreamSpec{Name: nameOf("results")})
-		forward := west.follow(east)
-		west.awaitRecordsOf(east)
-		west.mustRun(east, Runbook.StartDrill, "", nameOf("results"))
-		forward.await(mirrorstatus.Copying, "held back by dev/default/results, which is in a drill")
-		for _, s := range forward.report().Streams {
-			if s.IsProtected() {
-				t.Errorf("status during the drill: got %+v, want it unprotected", s)
+func TestPartialDrillOrFailoverHoldsPositionsBack(t *testing.T) {
+	for want, procedure := range map[string]func(Runbook, context.Context) error{"in a drill": Runbook.StartDrill, "promoted by force": Runbook.Force} {
+		withRegions(t, func(t *testing.T, east, west *region) {
+			east.create(admin.StreamSpec{Name: nameOf("results")})
+			forward := west.follow(east)
+			west.awaitRecordsOf(east)
+			west.mustRun(east, procedure, "", nameOf("results"))
+			time.Sleep(3 * listInterval)
+			forward.await(mirrorstatus.Copying, "held back by dev/default/results, which is "+want)
+			for _, s := range forward.report().Streams {
+				if s.IsProtected() {
+					t.Errorf("status: got %+v, want it unprotected", s)
+				}
 			}
-		}
-	})
+		})
+	}
 }
 
 func TestLeaderlessShardOfAnEarlierReleaseIsUnknown(t *testing.T) {
 	if _, known := shardOf(&admin.Stream{Shards: []admin.Shard{{Group: 1}}}, 0); known {
 		t.Errorf("shardOf a shard without a leader: got known offsets, want unknown ones")
 	}
+}
+
+func TestDrillWaitsForEveryStandbyThatCanJoin(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		west.mustRun(east, Runbook.Switch, "")
+		west.create(admin.StreamSpec{Name: nameOf("ready")})
+		testkit.Must(t, east.mirrorOf(west).Resync(t.Context(), nameOf("ready")))
+		_, err := east.mirrorOf(west).run(t.Context(), Runbook.StartDrill)
+		wantFailure(t, "start a drill before the former source follows", err, "orders: the standby has not begun to follow")
+	})
 }
