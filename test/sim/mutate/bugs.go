@@ -218,4 +218,19 @@ var bugs = []bug{
 		"if !same ||",
 		"if !same && !BUG ||",
 	},
+	{
+		"drill-stored-as-failover", explorer("TestExploreFailover"), "internal/copy/mirror/runbook.go",
+		"err := r.forceAs(ctx, p, admin.RoleDrill)",
+		"if BUG { return r.forceAs(ctx, p, admin.RoleFailover) }; ${0}",
+	},
+	{
+		"returned-source-not-fenced", explorer("TestExploreFailover"), "internal/copy/mirror/roles.go",
+		"if !superseded(p) ||",
+		"${0} BUG ||",
+	},
+	{
+		"deleted-source-not-marked", explorer("TestExploreFailover"), "internal/copy/mirror/roles.go",
+		"case v.orphaned && role.Reason != admin.RoleIncomplete",
+		"${0} && !BUG",
+	},
 }

@@ -69,7 +69,7 @@ func (in Import) Run(ctx context.Context, shard Shard) ([]byte, error) {
 func nextCursor(view shardstate.View, all bool) cursor {
 	stored := storedCursor(view.State)
 	c := cursor{roleEpoch: view.Role().Epoch, sequence: stored.sequence, end: view.Next, all: all}
-	if stored.all == all && (!all || stored.end == c.end && stored.roleEpoch == c.roleEpoch) { // an aborted switch raises the epoch
+	if stored.all == all && (!all || stored.end == c.end) {
 		c.tag, c.from = stored.tag, stored.from
 	}
 	return c

@@ -194,6 +194,25 @@ func TestOutdatedPageChangesNothing(t *testing.T) {
 	}
 }
 
+func TestCopyRestartsAfterAnAbortedSwitch(t *testing.T) {
+	a, b := newPair(10)
+	for i := range 3 {
+		a.put(entry(shardstate.TableCommits, fmt.Sprint(i), make([]byte, shardstate.PageBytes), 1))
+	}
+	a.switchRole()
+	_, err := newProcess(a, b, true).withPage(t).step(t.Context())
+	if err != nil || Copied(b.View) {
+		t.Fatalf("store the first page: got error %v and Copied %t, want an incomplete copy", err, Copied(b.View))
+	}
+	b.turn += 2
+	b.run(shardstate.Role{Standby: true, Epoch: b.Role().Epoch + 1}.Command())
+	a.switchRole()
+	a.put(shardstate.Change{Table: shardstate.TableCommits, Key: "0", Deleted: true}, nativeGroup("g", 8))
+	a.switchRole()
+	mustCopy(t, a, b, true)
+	checkContents(t, "after the second switch", b.State, contents(a.State))
+}
+
 func TestCopyIsRejected(t *testing.T) {
 	for name, tt := range map[string]struct {
 		all     bool
