@@ -197,8 +197,11 @@ func decideWritable(p pair) verdict {
 	case p.src.Mirror.Turn >= p.dst.Mirror.Turn:
 		return stop(twoWriters + "if the other cluster is production, " + p.discardAdvice())
 	case p.dst.Mirror.Forced:
-		return idle(mirrorstatus.Writable, "the former source still accepts writes; if this cluster is production, 'felix mirror promote --force' makes the source read-only; "+
-			"after a drill, 'felix mirror resync' discards this stream")
+		reason := "the other cluster's stream still accepts writes; if this cluster is production, 'felix mirror promote --force' makes that stream read-only"
+		if p.dst.Mirror.Reason == "" {
+			reason += "; if the promotion was a drill, 'felix mirror resync' discards this stream"
+		}
+		return idle(mirrorstatus.Writable, reason)
 	}
 	return idle(mirrorstatus.Writable, "") // the source was listed before its demotion
 }
@@ -229,8 +232,10 @@ func decideStandby(p pair) verdict {
 		return copying(mirrorstatus.Copying, incompleteReason)
 	case !src.Standby && src.Turn == dst.Turn:
 		return copying(mirrorstatus.Copying, "")
+	case !src.Standby && src.Turn > dst.Turn: // promoting the standby would create a second writer
+		return idle(mirrorstatus.Stopped, "the source was promoted without this standby; 'felix mirror resync' discards the standby")
 	case !src.Standby:
-		return stop("the source was promoted or rolled back without this standby")
+		return stop("the source was rolled back to before this standby's last switch")
 	case src.Peer != p.dst.Incarnation:
 		return stop("the source has become the standby of another stream")
 	case p.isSwitching():

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"felix.dev/felix/broker/admin"
@@ -48,6 +49,20 @@ func TestLagOmitsSkippedOffsets(t *testing.T) {
 	for want, standby := range map[uint64]*admin.Stream{10: stream(50, 0), 7: stream(3, 0), 5: stream(gap+5, gap), 1: stream(2*gap+9, 2*gap), 0: stream(2*gap+11, 2*gap)} {
 		if got := (pair{stream(2*gap+10, 2*gap), standby}).lagRecords(); got != want {
 			t.Errorf("lag of %+v: got %d, want %d", standby, got, want)
+		}
+	}
+}
+
+func TestAdviceCreatesNoSecondWriterAfterAFailover(t *testing.T) {
+	production := &admin.Stream{Incarnation: "a", Mirror: admin.Mirror{Peer: "b", Turn: 2, Forced: true, Reason: admin.RoleFailover}}
+	standby := &admin.Stream{Incarnation: "b", Mirror: admin.Mirror{Peer: "a", Standby: true}}
+	if got := decide(pair{production, standby}).reason; !strings.Contains(got, "resync") || strings.Contains(got, "--force") {
+		t.Errorf("advice for a standby that missed the failover: got %q, want only a resync", got)
+	}
+	rival := &admin.Stream{Incarnation: "b", Mirror: admin.Mirror{Peer: "a", Turn: 1, Forced: true, Reason: admin.RoleFailover}}
+	for _, p := range []pair{{rival, production}, {production, rival}} {
+		if v := decide(p); v.fences || v.reason == "" || strings.Contains(v.reason, "drill") {
+			t.Errorf("decide after two failovers: got %+v, want advice without a fence or a drill", v)
 		}
 	}
 }

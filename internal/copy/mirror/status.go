@@ -191,7 +191,7 @@ func (c catalogs) checkSingleWriter() error {
 	if len(names) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the streams %v accept writes in both clusters after a forced promotion; 'felix mirror status' shows how to make one side read-only or resync it", names)
+	return fmt.Errorf("the streams %v accept writes in both clusters after a forced promotion or a drill; 'felix mirror status' shows how to make one side read-only or resync it", names)
 }
 
 // hasTwoWriters reports whether two copies of a stream accept writes. After a planned promotion, a writable source in an

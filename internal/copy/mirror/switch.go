@@ -55,7 +55,7 @@ func (r Runbook) announceLeftBehind(ctx context.Context) {
 			adminretry.Noticef(ctx, "%s is not mirrored and stays writable in the source; to move it, stop its writers, run 'felix backup create' in the source, "+
 				"and then 'felix backup restore' in the target, after deleting any older copy there", name.CatalogName().Describe())
 		case c.target.err == nil && p.staysBehind():
-			adminretry.Noticef(ctx, "%s has no standby and stays writable in the source", name)
+			adminretry.Noticef(ctx, "%s has no standby that follows it, and stays writable in the source", name)
 		}
 	}
 }
