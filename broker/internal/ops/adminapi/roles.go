@@ -156,7 +156,7 @@ func (a Backups) PromoteStream(ctx context.Context, name admin.Name, req admin.P
 	case req.Epoch > m.Epoch: // the catalog could reach that epoch, and begin the promotion unchecked
 		err = fatalError(admin.CodeConflict, "the mirror epoch of stream %s is %d instead of %d", name, m.Epoch, req.Epoch)
 	case req.Epoch < m.Epoch || !m.Standby || m.Promoting: // the catalog tells a repeated request from a stale one
-	case req.AbortSwitch && !(m.Demoted && m.Reason == admin.RoleSwitch):
+	case req.AbortSwitch && (!m.Demoted || m.Reason != admin.RoleSwitch):
 		err = fatalError(admin.CodeConflict, "stream %s is not the demoted source of an incomplete switch", name)
 	case req.Force, req.AbortSwitch:
 		err = a.checkAvailable(ctx, e)
