@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"time"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/wire"
@@ -99,6 +101,8 @@ type StandbyRequest struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Whether to copy the source even if a stream that replaced it in a failover was deleted.
 	Resync bool `json:"resync,omitempty"`
+	// Creation time of the source. A source that is older than such a deletion is rejected, unless resync is set.
+	SourceCreatedAt time.Time `json:"source_created_at,omitzero"`
 }
 
 // StandbyUpdate is a request to copy a source's settings to its standby, or to stop the standby.
@@ -258,9 +262,10 @@ func (l *SourceLayout) dropPlacements(err error) bool {
 
 // dropReasons is like dropPlacements, for the fields that concern the reasons of roles.
 func (r *StandbyRequest) dropReasons(err error) bool {
-	rejected := err != nil && (r.Incomplete && oldbroker.RejectsField(err.Error(), "incomplete") || r.Resync && oldbroker.RejectsField(err.Error(), "resync"))
+	rejected := err != nil && (r.Incomplete || r.Resync || !r.SourceCreatedAt.IsZero()) &&
+		slices.ContainsFunc([]string{"incomplete", "resync", "source_created_at"}, func(field string) bool { return oldbroker.RejectsField(err.Error(), field) })
 	if rejected {
-		r.Incomplete, r.Resync = false, false
+		r.Incomplete, r.Resync, r.SourceCreatedAt = false, false, time.Time{}
 	}
 	return rejected
 }

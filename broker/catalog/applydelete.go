@@ -106,7 +106,7 @@ func (c DeleteStream) apply(t *transition) error {
 
 // writeTombstone replaces a stream with a tombstone, given the final offsets of its shards.
 func (t *transition) writeTombstone(e *Entry, ends []uint64) {
-	g := tombstone{name: e.Spec.Name, floor: e.floor, floors: make([]uint64, max(len(ends), len(e.floors))), superseded: e.Mirror.superseded()}
+	g := tombstone{name: e.Spec.Name, floor: e.floor, floors: make([]uint64, max(len(ends), len(e.floors))), superseded: e.Mirror.supersededAt(t.at)}
 	for i := range g.floors {
 		g.floors[i] = e.firstOffset(i) // a shard's floor (its lowest unused offset) never decreases
 		// Copied first offsets can be below offsets that earlier incarnations used.

@@ -40,7 +40,7 @@ func (c CreateStream) apply(t *transition) error {
 		return err
 	}
 	g := t.takeTombstone(spec.Name)
-	if n := c.Standby; n != nil && !n.Resync && g.superseded != "" && g.superseded == n.Peer {
+	if c.Standby != nil && g.superseded.rejects(c.Standby) {
 		return fmt.Errorf("catalog: create %s: %w", spec.Name.Describe(), ErrSuperseded)
 	}
 	e := (&Entry{

@@ -82,7 +82,7 @@ type fileTombstone struct {
 	Floors []uint64 `json:"floors"`
 	Floor  uint64   `json:"floor,omitempty"`
 
-	Superseded string `json:"superseded,omitempty"` // added in format version 9
+	Superseded superseded `json:"superseded,omitzero"` // added in format version 9
 }
 
 func (f fileName) name() Name { return Name(f) }

@@ -7,7 +7,7 @@ const fifoItemBytes = 224
 func (s *State) HistoryBytes() map[string]int64 {
 	var tombstones, incarnations, removed int
 	for item := range s.tombstones.byAge.values() {
-		tombstones += fifoItemBytes + 2*len(item.key) + 8*len(item.value.floors) + len(item.value.superseded)
+		tombstones += fifoItemBytes + 2*len(item.key) + 8*len(item.value.floors) + len(item.value.superseded.Source)
 	}
 	for item := range s.deletedIncarnations.byAge.values() {
 		incarnations += fifoItemBytes + len(item.key)

@@ -7,6 +7,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"time"
 
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/wire"
@@ -62,6 +63,8 @@ type NewStandby struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Resync permits a source whose successor was deleted after a failover. It requires command version 9.
 	Resync bool `json:"resync,omitempty"`
+	// SourceCreated is the creation time of the source, if it is known. It requires command version 9.
+	SourceCreated time.Time `json:"source_created,omitzero"`
 }
 
 // MirrorAction is the effect of a MirrorStep.

@@ -4,12 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"felix.dev/felix/internal/rules/mirrorrole"
 )
 
 // ErrSuperseded rejects a standby that would bring back a stream that was deleted after a failover.
-var ErrSuperseded = errors.New("the stream replaced this source in a failover, and was then deleted")
+var ErrSuperseded = errors.New("the stream was deleted after a failover, and this source is older than the deletion")
 
 // setReason changes the reason within a role. A failover never becomes a drill, because its source may be read-only.
 func (m *Mirror) setReason(reason string) error {
@@ -36,21 +37,33 @@ func (m *Mirror) abortSwitch() {
 	m.Epoch, m.Turn, m.Reason = m.Epoch+1, m.Turn+2, mirrorrole.SwitchAborted
 }
 
-// superseded returns the incarnation of the source that the stream has replaced in a failover, or "".
-func (m Mirror) superseded() string {
+// superseded identifies the other cluster's streams that are obsolete once the result of a failover is deleted.
+type superseded struct {
+	// Source is the incarnation that the failover replaced.
+	Source string `json:"source"`
+	// Deleted is the time of the deletion. The lost cluster may have recreated the source before the failover.
+	Deleted time.Time `json:"deleted"`
+}
+
+func (m Mirror) supersededAt(deleted time.Time) superseded {
 	if m.Standby || m.Reason != mirrorrole.Failover {
-		return ""
+		return superseded{}
 	}
-	return m.Peer
+	return superseded{Source: m.Peer, Deleted: deleted.UTC()}
+}
+
+func (s superseded) rejects(n *NewStandby) bool {
+	older := !n.SourceCreated.IsZero() && n.SourceCreated.Before(s.Deleted)
+	return s.Source != "" && !n.Resync && (n.Peer == s.Source || older)
 }
 
 func usesRoleReason(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:
 		return slices.ContainsFunc(c.Entries, func(e Entry) bool { return e.Mirror.Reason != "" }) ||
-			slices.ContainsFunc(c.Graves, func(g tombstone) bool { return g.superseded != "" })
+			slices.ContainsFunc(c.Graves, func(g tombstone) bool { return g.superseded.Source != "" })
 	case CreateStream:
-		return c.Standby != nil && (c.Standby.Incomplete || c.Standby.Resync)
+		return c.Standby != nil && (c.Standby.Incomplete || c.Standby.Resync || !c.Standby.SourceCreated.IsZero())
 	case UpdateStream:
 		s := c.Change.Mirror
 		return s != nil && (s.RoleReason != "" || s.Action == SetRoleReason || s.Action == AbortSwitch)

@@ -3,6 +3,7 @@ package catalog
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/internal/rules/mirrorrole"
@@ -11,8 +12,8 @@ import (
 
 func TestRoleReasonsRequireVersion9(t *testing.T) {
 	create := createStandby(incarnation(2))
-	create.Standby.Incomplete, create.Standby.Resync = true, true
-	commands := []Command{create, ImportStreams{Graves: []tombstone{{name: name("s"), floors: []uint64{7}, superseded: incarnation(2)}}}}
+	create.Standby.Incomplete, create.Standby.Resync, create.Standby.SourceCreated = true, true, epoch
+	commands := []Command{create, ImportStreams{Graves: []tombstone{{name: name("s"), floors: []uint64{7}, superseded: superseded{incarnation(2), epoch}}}}}
 	for _, step := range []*MirrorStep{
 		{Action: SetRoleReason, Epoch: 1},
 		{Action: AbortSwitch, Epoch: 1},
@@ -58,8 +59,15 @@ func TestStreamDeletedAfterAFailoverIsNotCopiedAgain(t *testing.T) {
 	_, err := c.Delete(name("s"), []uint64{7})
 	testkit.Must(t, err)
 	goldenFile(t, "testdata/catalog-v10-reasons.json", cfg, c)
-	if _, _, err := c.CreateFrom(create); !errors.Is(err, ErrSuperseded) {
-		t.Fatalf("copy the former source: got %v, want %v", err, ErrSuperseded)
+	recreated, newer := createStandby(incarnation(4)), createStandby(incarnation(5))
+	recreated.Standby.SourceCreated, newer.Standby.SourceCreated = epoch.Add(-time.Hour), epoch.Add(time.Hour)
+	for _, cmd := range []CreateStream{create, recreated} {
+		if _, _, err := c.CreateFrom(cmd); !errors.Is(err, ErrSuperseded) {
+			t.Fatalf("copy the source %+v: got %v, want %v", cmd.Standby, err, ErrSuperseded)
+		}
+	}
+	if g := c.State().tombstones.find(name("s").key()).value; g.superseded.rejects(newer.Standby) {
+		t.Errorf("copy a source that is newer than the tombstone %+v: got a rejection, want none", g)
 	}
 	create.Standby.Resync = true
 	_, _, err = c.CreateFrom(create)

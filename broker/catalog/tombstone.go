@@ -5,8 +5,8 @@ type tombstone struct {
 	name   Name
 	floors []uint64 // first offset of each shard
 	floor  uint64   // first offset of any shard whose index is len(floors) or higher
-	// superseded is the incarnation of the source that the stream had replaced in a failover, or "".
-	superseded string
+	// superseded is set if a failover had promoted the stream.
+	superseded superseded
 }
 
 // takeTombstone removes and returns a name's tombstone. For a name without a tombstone, it returns a new tombstone that

@@ -1988,6 +1988,10 @@ components:
         resync:
           description: Whether to copy the source even if a stream that replaced it in a failover was deleted.
           type: boolean
+        source_created_at:
+          description: Creation time of the source. A source that is older than such a deletion is rejected, unless resync is set.
+          type: string
+          format: date-time
     StandbyUpdate:
       description: A request to copy a source's settings to its standby, or to stop the standby.
       type: object

@@ -194,7 +194,7 @@ func (m *Mirror) standbyRequest(ctx context.Context, src *admin.Stream, resync b
 		}
 	}
 	req, err := admin.NewStandbyRequest(*src)
-	req.Incomplete, req.Resync = pair{src: src}.lagRecords() > 0, resync
+	req.Incomplete, req.Resync, req.SourceCreatedAt = pair{src: src}.lagRecords() > 0, resync, src.CreatedAt
 	return req, err
 }
 

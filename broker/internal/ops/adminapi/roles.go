@@ -46,7 +46,7 @@ func (a Backups) CreateStandby(ctx context.Context, req admin.StandbyRequest) (a
 	}
 	standby := &catalog.NewStandby{Peer: req.Source, Origin: req.Origin, Turn: req.Turn, Source: source}
 	if a.Capabilities.Enabled(capability.RoleReasons) {
-		standby.Incomplete, standby.Resync = req.Incomplete, req.Resync
+		standby.Incomplete, standby.Resync, standby.SourceCreated = req.Incomplete, req.Resync, req.SourceCreatedAt.UTC()
 	}
 	s, _, err := a.Registry.CreateFrom(ctx, catalog.CreateStream{Spec: *spec, Standby: standby})
 	if err != nil {
