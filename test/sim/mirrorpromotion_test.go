@@ -20,8 +20,12 @@ type mirrorCommand struct {
 var (
 	promoteCommand = mirrorCommand{"promote", (*mirror.Mirror).Promote}
 	forceCommand   = mirrorCommand{"promote --force", (*mirror.Mirror).ForcePromote}
-	fenceCommand   = mirrorCommand{"fence", (*mirror.Mirror).Fence}
-	resyncCommand  = mirrorCommand{"resync", (*mirror.Mirror).Resync}
+	drillCommand   = mirrorCommand{"promote --force --keep-source", func(m *mirror.Mirror, ctx context.Context, name admin.Name) error {
+		m.KeepSource = true
+		return m.ForcePromote(ctx, name)
+	}}
+	fenceCommand  = mirrorCommand{"fence", (*mirror.Mirror).Fence}
+	resyncCommand = mirrorCommand{"resync", (*mirror.Mirror).Resync}
 )
 
 // attempt runs a command until its nth mutating request. Sometimes a broker fails meanwhile.
@@ -93,16 +97,19 @@ func (m *mirrored) switchSites() {
 	m.pause(pick(m.run, time.Millisecond, 2*time.Second))
 }
 
-// forcePromotion promotes the standby while the source accepts writes and the mirror copies them.
+// forcePromotion promotes the standby while the source accepts writes and the mirror copies them. It becomes a
+// failover only after the writers have finished, because the mirrors then make the source read-only.
 func (m *mirrored) forcePromotion() {
 	m.startClients(m.primary)
 	m.setLink(pick(m.run, linkLossy, linkDown))
 	m.injectFault()
 	m.pause(4 * time.Second)
 	m.setLink(pick(m.run, linkUp, linkLossy))
-	m.complete(forceCommand, m.primary.other, m.restartProcess)
+	m.complete(drillCommand, m.primary.other, m.restartProcess)
 	m.settleSites()
 	m.clients.stop()
+	m.complete(forceCommand, m.primary.other, m.restartProcess)
+	m.settleSites()
 	m.continueIn(m.primary.other)
 }
 
