@@ -6,7 +6,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -65,6 +67,37 @@ func TestStandbys(t *testing.T) {
 		east.felix(t, current, "mirror", "promote", "--all", "--yes", "--source", west.contextFile)
 		state.verify(t, east, current)
 		state.write(t, east, current)
+	})
+}
+
+// TestMirrorOfReleasedBrokers runs the current commands against brokers that store no reason for a role. A promotion
+// there may be a drill, so no mirror may make its source read-only.
+func TestMirrorOfReleasedBrokers(t *testing.T) {
+	t.Parallel()
+	forEach(t, releasesFrom(8), func(t *testing.T, released *build) {
+		east, west := newCluster(t, released, 1), newCluster(t, released, 1)
+		east.startAll(t, released)
+		west.startAll(t, released)
+		east.felix(t, released, "stream", "create", "orders")
+		east.publish(t, released, "orders", 0, 10)
+		mirror := west.cli.Start(t, current.felix, "mirror", "run", "--source", east.contextFile)
+		west.awaitStreamsOf(t, east)
+		west.read(t, current, "orders", 10)
+		_, err := west.cli.Try(t.Context(), current.felix, "mirror", "drill", "start", "--yes", "--source", east.contextFile)
+		if err == nil || !strings.Contains(err.Error(), "upgrade and finalize") {
+			t.Fatalf("start a drill: got %v, want the advice to upgrade", err)
+		}
+		west.felix(t, current, "mirror", "promote", "--all", "--force", "--yes")
+		testkit.Retry(t, "the mirror reports the promotion", pollInterval, func(context.Context) error {
+			if got := mirror.Stderr(); !strings.Contains(got, "still accepts writes; if this cluster is production") {
+				return fmt.Errorf("got the log %q, want advice instead of a fence", got)
+			}
+			return nil
+		})
+		east.publish(t, released, "orders", 10, 20)
+		west.felix(t, current, "mirror", "resync", "orders", "--yes", "--source", east.contextFile)
+		west.felix(t, current, "mirror", "promote", "--all", "--source", east.contextFile)
+		checkOffsetsKept(t, "orders", east.read(t, current, "orders", 20), west.read(t, current, "orders", 20))
 	})
 }
 
