@@ -41,7 +41,7 @@ func decideDeletion(s *snapshot) decision {
 	case s.brokerProblem != nil && s.broker.DeletionTimestamp != nil:
 		return abandon("FelixBroker %s is being deleted and its brokers are unavailable", s.broker.Name)
 	case s.brokerProblem != nil && terminatingFor(s) > deletionTimeout:
-		return abandon("FelixBroker %s did not confirm the deletion within %s", s.broker.Name, deletionTimeout)
+		return abandon("FelixBroker %s did not confirm the deletion within %s%s", s.broker.Name, deletionTimeout, fenceNotice(s.broker))
 	case s.brokerProblem != nil:
 		return decision{needsFinalizer: true, retry: true, blockingProblem: deletionBlockedProblem(s.brokerProblem)}
 	case s.actual != nil && isCopy(s.actual) && s.actual.Mirror.Peer != deletionID(s.actual):
@@ -63,11 +63,23 @@ func deletionFence(s *snapshot) *admin.DemoteRequest {
 		s.broker.Spec.Mirror == nil && s.broker.Spec.MirrorAccess == nil && st.Mirror.Peer == "" {
 		return nil
 	}
+	// Deleting a Postgres standby would leave its state in the database, and a switch copies none of its records.
+	if st.Spec.Durability == string(v1alpha1.DurabilityPostgres) {
+		return nil
+	}
 	// A demotion erases the record of a failover, which keeps the mirror from copying the stream back from a lost source.
 	if st.Mirror.Reason == admin.RoleFailover && !meta.IsStatusConditionTrue(s.broker.Status.Conditions, v1alpha1.ConditionMirrorHealthy) {
 		return nil
 	}
 	return &admin.DemoteRequest{Incarnation: st.Incarnation, Epoch: st.Mirror.Epoch, Successor: deletionID(st), Force: true}
+}
+
+// fenceNotice returns the end of the message for an abandoned deletion whose demotion may have succeeded.
+func fenceNotice(b *v1alpha1.FelixBroker) string {
+	if b.Spec.Mirror == nil && b.Spec.MirrorAccess == nil {
+		return ""
+	}
+	return "; if the stream is now read-only, delete it with 'felix stream delete', or keep it with 'felix mirror promote --force'"
 }
 
 // deletionID returns the successor in a deletionFence. No stream has that incarnation, so it identifies a standby whose

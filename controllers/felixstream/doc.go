@@ -33,7 +33,7 @@
 // # Invariants
 //
 //   - A converged stream causes no writes, except that sizes and offsets in the status are refreshed every few minutes.
-//   - Deleting a FelixStream deletes only a stream that it owns, and never one that a mirror has demoted.
+//   - Deleting a FelixStream deletes only a stream that it owns, and never a log that a mirror has demoted.
 //   - The finalizer is present only with deletionPolicy Delete. It is released immediately if the FelixBroker is
 //     missing, hibernated, a relay pool, or both terminating and unreachable. Otherwise deletion is retried for ten
 //     minutes.

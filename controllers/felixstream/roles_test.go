@@ -190,6 +190,16 @@ func TestDeletionExcludesDemotion(t *testing.T) {
 	}
 }
 
+func TestPostgresStreamIsDeletedWithoutADemotion(t *testing.T) {
+	s := &snapshot{stream: newStream(withDeletePolicy), broker: &v1alpha1.FelixBroker{Spec: v1alpha1.FelixBrokerSpec{Mirror: &v1alpha1.Mirror{}}}}
+	for durability, want := range map[string]bool{"Quorum": true, "Postgres": false} {
+		s.actual = &admin.Stream{Spec: admin.StreamSpec{Durability: durability, Owner: ownerOf(s.stream)}}
+		if got := deletionFence(s); (got != nil) != want {
+			t.Errorf("deletionFence of a %s stream: got %+v, want a demotion: %t", durability, got, want)
+		}
+	}
+}
+
 func TestMirroredStreamIsDeleted(t *testing.T) {
 	for name, demoteErr := range map[string]error{
 		"with standbys":    nil,
