@@ -80,6 +80,7 @@ type completeCopies struct {
 	// found has the streams in the retained backups, and whether one of those has a complete copy.
 	found   map[string]bool
 	deleted map[string]bool // incarnations
+	seen    bool            // whether a newer backup was passed
 }
 
 // neededFrom returns the streams whose newest complete copy is in b, and that newer backups have only partially.
@@ -105,9 +106,11 @@ func (c *completeCopies) add(b *backupUsage, retained bool) {
 			c.found[name] = false
 		}
 	}
-	if b.notes != nil {
+	// A resync during the newest backup looks like a deletion, until a later backup has the new standby.
+	if b.notes != nil && c.seen {
 		for _, incarnation := range b.notes.Deleted {
 			c.deleted[incarnation] = true
 		}
 	}
+	c.seen = true
 }

@@ -101,9 +101,13 @@ func TestDrillReplacesNoCompleteCopyUntilTheStreamIsDeleted(t *testing.T) {
 		}})
 		r.wantKept("after a drill began during a backup", drill, complete)
 		testkit.Must(t, d.DeleteStream(t.Context(), named("orders")))
-		newest := backUp(d)
-		if got, err := r.Prune(t.Context(), PruneOptions{Keep: 2}); err != nil || !slices.Equal(got.Kept, []string{newest, drill}) {
-			t.Errorf("prune after the deletion: got %v and error %v, want %s and %s", got.Kept, err, newest, drill)
+		want := []string{backUp(d), drill, complete}
+		if got, err := r.Prune(t.Context(), PruneOptions{Keep: 2}); err != nil || !slices.Equal(got.Kept, want) {
+			t.Errorf("prune after what may be a resync: got %v and error %v, want %v", got.Kept, err, want)
+		}
+		want = []string{backUp(d), want[0], drill}
+		if got, err := r.Prune(t.Context(), PruneOptions{Keep: 3}); err != nil || !slices.Equal(got.Kept, want) {
+			t.Errorf("prune after the deletion: got %v and error %v, want %v", got.Kept, err, want)
 		}
 	})
 }
