@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -115,16 +114,12 @@ func (c catalogs) noteBlocker(names []admin.Name, streams []mirrorstatus.Stream,
 	}
 }
 
-// noteUnnamedBlocker mentions a stopped standby that is not among the names, because a running mirror may select it.
-func (c catalogs) noteUnnamedBlocker(names []admin.Name, streams []mirrorstatus.Stream) {
-	others := c.names(nil)
-	i := slices.IndexFunc(others, func(name admin.Name) bool {
-		p := c.pair(name)
-		return p.holdsResults() && !p.canReachCut()
-	})
-	for j, name := range names {
-		if s := &streams[j]; i >= 0 && s.State == mirrorstatus.Copying && c.pair(name).holdsResults() {
-			s.Reason = cmp.Or(s.Reason, fmt.Sprintf("group positions are held back by %s, which is %s, if the mirror selects it", others[i], c.status(others[i]).State))
+// unnamedBlocker returns a stream that is not among the names, and that holds positions back if a mirror selects it.
+func (c catalogs) unnamedBlocker(names []admin.Name) (admin.Name, bool) {
+	for _, name := range c.names(nil) {
+		if p := c.pair(name); p.holdsResults() && !p.canReachCut() && !slices.Contains(names, name) {
+			return name, true
 		}
 	}
+	return admin.Name{}, false
 }

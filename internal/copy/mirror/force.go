@@ -164,7 +164,7 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 		add("its copy of the log ends at %s, %s ago", newest.UTC().Format(time.RFC3339), max(now.Sub(newest), 0).Round(time.Second))
 	}
 	if p.dst.Mirror.Reason == admin.RoleIncomplete {
-		add("%s, so it can lack old records as well as recent ones", incompleteReason)
+		add("%s, so it can lack old records as well as recent ones; save an older backup, because later ones count as complete", incompleteReason)
 		if !reachable {
 			add("if its source was deleted during that copy, the promotion brings deleted records back")
 		}

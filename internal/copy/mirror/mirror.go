@@ -24,6 +24,9 @@ const reasonNotFinalized = "not_finalized"
 var (
 	errSameCluster          = errors.New("the source and the target are the same cluster; --source must name the other cluster")
 	errDeletedAfterFailover = errors.New("the stream was deleted here after a failover; to discard its records in the other cluster too, delete it in the other cluster; otherwise bring its old records back with 'felix mirror resync'")
+
+	errDeletedBetweenFailovers = errors.New("the stream was deleted here after a failover, but the source was promoted by force too; " +
+		"if the other cluster is production, bring its old records back with 'felix mirror resync'")
 )
 
 // Mirror connects a target cluster to its source. Its fields must not change while it is in use.
@@ -178,6 +181,8 @@ func (m *Mirror) createStandby(ctx context.Context, src *admin.Stream, resync bo
 	}
 	st, err := m.Target.CreateStandby(ctx, req)
 	switch {
+	case hasReason(err, admin.ReasonSuperseded) && src.Mirror.Forced: // the source may have become production since
+		return pair{src: src}, errDeletedBetweenFailovers
 	case hasReason(err, admin.ReasonSuperseded):
 		return pair{src: src}, errDeletedAfterFailover
 	case err != nil:

@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/base/sleep"
+	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 )
@@ -166,11 +167,13 @@ func TestStoppedStreamHoldsPositionsBack(t *testing.T) {
 		all, err := m.Status(ctx)
 		testkit.Must(t, err)
 		m.Streams = []admin.Name{ordersName}
-		named, err := m.Status(ctx)
-		testkit.Must(t, err)
-		for kind, report := range map[string]mirrorstatus.Report{"running mirror": p.report(), "all streams": all, "one stream": named} {
+		var notice string
+		if _, err := m.Status(adminretry.WithNotices(ctx, func(text string) { notice += text })); err != nil || !strings.Contains(notice, "results is not being copied") {
+			t.Errorf("status of one stream: got the notice %q and error %v, want one about the stopped stream", notice, err)
+		}
+		for kind, report := range map[string]mirrorstatus.Report{"running mirror": p.report(), "all streams": all} {
 			const want = "held back by dev/default/results, which is Stopped"
-			if got := report.Streams[0]; !strings.Contains(got.Reason, want) || kind != "one stream" && got.PositionsHeldBy != resultsName.String() {
+			if got := report.Streams[0]; !strings.Contains(got.Reason, want) || got.PositionsHeldBy != resultsName.String() {
 				t.Errorf("status of %s: got %+v, want %q", kind, got, want)
 			}
 		}

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -322,5 +323,42 @@ func TestDrillWaitsForEveryStandbyThatCanJoin(t *testing.T) {
 		testkit.Must(t, east.mirrorOf(west).Resync(t.Context(), nameOf("ready")))
 		_, err := east.mirrorOf(west).run(t.Context(), Runbook.StartDrill)
 		wantFailure(t, "start a drill before the former source follows", err, "orders: the standby has not begun to follow")
+	})
+}
+
+func TestSecondFailoverIsNotAdvisedToBeDeleted(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		west.mustRun(east, Runbook.Force, "")
+		east.mustRun(west, Runbook.Resync, "")
+		time.Sleep(time.Second)
+		testkit.Must(t, west.api.DeleteStream(t.Context(), ordersName))
+		east.mustRun(west, Runbook.Force, "")
+		p, err := west.mirrorOf(east).describePair(t.Context(), ordersName)
+		testkit.Must(t, err)
+		if _, err := west.mirrorOf(east).copySettings(t.Context(), p); !errors.Is(err, errDeletedBetweenFailovers) {
+			t.Errorf("copy the promoted stream: got %v, want %v", err, errDeletedBetweenFailovers)
+		}
+	})
+}
+
+func TestUnselectedStreamDoesNotFailTheCheck(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		east.create(admin.StreamSpec{Name: nameOf("other")})
+		m := west.mirrorOf(east)
+		testkit.Must(t, m.Resync(t.Context(), nameOf("other")))
+		testkit.Must(t, m.ForcePromote(t.Context(), nameOf("other")))
+		west.follow(east, ordersName)
+		time.Sleep(10 * time.Second)
+		notices, err := m.run(t.Context(), func(r Runbook, ctx context.Context) error {
+			report, err := r.Status(ctx)
+			if err == nil && !report.Streams[0].IsProtected() {
+				err = fmt.Errorf("%+v is not protected", report.Streams[0])
+			}
+			return err
+		}, ordersName)
+		if err != nil || !strings.Contains(notices, "other is not being copied") {
+			t.Errorf("status: got the notices %q and error %v, want only a notice about the other stream", notices, err)
+		}
 	})
 }

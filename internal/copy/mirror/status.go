@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/format/logpage"
 	"felix.dev/felix/internal/format/mirrorstatus"
 )
@@ -48,7 +49,9 @@ func (m *Mirror) Status(ctx context.Context) (mirrorstatus.Report, error) {
 	}
 	err = g.Wait()
 	c.noteBlocker(names, report.Streams, c.blocker(names, report.Streams))
-	c.noteUnnamedBlocker(names, report.Streams)
+	if name, found := c.unnamedBlocker(names); found {
+		adminretry.Noticef(ctx, "%s is not being copied, so it holds all group positions back if the mirror selects it", name)
+	}
 	return report, cmp.Or(err, ctx.Err())
 }
 
