@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"encoding/binary"
 	"fmt"
 
 	"felix.dev/felix/broker/internal/base/memory"
@@ -16,8 +17,9 @@ type batch struct {
 	aligned    []byte         // page-aligned memory that contains buf, once a direct write has needed it
 	account    memory.Account // capacity of buf
 	records    uint32
-	waiters    []waiter // appends to notify after the commit, in record order
-	startsFile bool     // whether the log rolls to a new file before writing this batch
+	checked    []checkedSpan // the large entries in buf, in order
+	waiters    []waiter      // appends to notify after the commit, in record order
+	startsFile bool          // whether the log rolls to a new file before writing this batch
 }
 
 // waiter is an append that awaits a commit. Journal.Append receives the outcome through the done callback, and blocking
@@ -53,10 +55,22 @@ func (b *batch) reset() {
 	b.account.Set(int64(cap(b.buf)))
 	clear(b.buf)
 	clear(b.waiters)
-	b.waiters, b.records, b.startsFile = b.waiters[:0], 0, false
+	b.waiters, b.checked, b.records, b.startsFile = b.waiters[:0], b.checked[:0], 0, false
 }
 
 func (b *batch) empty() bool { return b.records == 0 }
+
+// addEntry encodes an entry. It keeps the checksum of a large one, so that sealing need not read the data again.
+func (b *batch) addEntry(id uint32, e *Entry) {
+	at := len(b.buf)
+	b.buf = appendEntry(b.buf, id, e)
+	if record := b.buf[at:]; len(record) >= minCheckedBytes {
+		b.checked = append(b.checked, checkedSpan{
+			from: at + entryHeaderLen, to: len(b.buf),
+			seed: entrySeed(record), crc: binary.BigEndian.Uint32(record[entryCRCPos:]),
+		})
+	}
+}
 
 // beginAppend waits until the pending batch has capacity for size bytes and returns that batch. It adds a record that
 // maps o's id to its key, if the file has none yet. On success it returns with mu held, and endAppend must follow.

@@ -30,14 +30,14 @@ type batchHeader struct {
 func (h *batchHeader) size() int { return batchHeaderLen + h.length + batchTrailerLen }
 
 // sealBatch fills in the header at the start of b, which the records follow, and appends the trailer.
-func sealBatch(b []byte, seed uint32, number uint64, records uint32) []byte {
+func sealBatch(b []byte, seed uint32, number uint64, records uint32, checked []checkedSpan) []byte {
 	copy(b[4:], batchMagic)
 	binary.BigEndian.PutUint64(b[8:], number)
 	binary.BigEndian.PutUint32(b[16:], uint32(len(b)-batchHeaderLen))
 	binary.BigEndian.PutUint32(b[20:], records)
 	crc := crc32.Update(seed, castagnoli, b[4:batchHeaderLen])
 	binary.BigEndian.PutUint32(b, crc)
-	return binary.BigEndian.AppendUint32(b, crc32.Update(crc, castagnoli, b[batchHeaderLen:]))
+	return binary.BigEndian.AppendUint32(b, updateCRC(crc, b, batchHeaderLen, checked))
 }
 
 // parseBatchHeader decodes the header at the start of b. ok is false if there is no valid header.

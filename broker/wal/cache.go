@@ -6,7 +6,6 @@ import "felix.dev/felix/broker/internal/base/memory"
 type cache struct {
 	entries []Entry // a suffix of the store's entries
 	bytes   int64
-	limit   int64
 	account memory.Account
 }
 
@@ -27,21 +26,14 @@ func (c *cache) get(index, last uint64) (Entry, bool) {
 	return Entry{}, false
 }
 
-func (c *cache) add(entries []Entry) {
+// add appends entries and returns the memory that they use.
+func (c *cache) add(entries []Entry) (bytes int64) {
 	for i := range entries {
-		c.bytes += cachedSize(&entries[i])
+		bytes += cachedSize(&entries[i])
 	}
-	c.entries = append(c.entries, entries...)
-	c.shrink()
-}
-
-func (c *cache) shrink() {
-	n := 0
-	for n < len(c.entries) && c.bytes > c.limit {
-		c.bytes -= cachedSize(&c.entries[n])
-		n++
-	}
-	c.drop(n)
+	c.entries, c.bytes = append(c.entries, entries...), c.bytes+bytes
+	c.account.Set(c.bytes)
+	return bytes
 }
 
 // drop evicts the first n entries. It clears them, because the backing array lives until the slice is next reallocated.
@@ -74,17 +66,35 @@ func (c *cache) removeTo(index, last uint64) {
 	c.drop(n)
 }
 
-// shareCacheLocked divides Config.CacheBytes equally among the stores.
-func (l *Log) shareCacheLocked() {
-	if len(l.stores) == 0 {
-		return
+// cacheOrder lists the cached appends of all stores, oldest first. The stores share one limit, because most of the
+// traffic often belongs to one of them. It is guarded by Log.mu.
+type cacheOrder struct {
+	appends []cachedAppend
+	bytes   int64 // sum over appends; at least the size of the caches, because a truncation does not lower it
+}
+
+type cachedAppend struct {
+	store *Entries
+	last  uint64 // index of the append's last entry
+	bytes int64
+}
+
+// add records an append, and evicts the oldest appends until the rest fit the limit.
+func (o *cacheOrder) add(a cachedAppend, limit int64) {
+	o.appends, o.bytes = append(o.appends, a), o.bytes+a.bytes
+	for len(o.appends) > 0 && o.bytes > limit {
+		oldest := o.appends[0]
+		o.appends[0], o.appends, o.bytes = cachedAppend{}, o.appends[1:], o.bytes-oldest.bytes
+		oldest.store.evictThrough(oldest.last)
 	}
-	limit := max(l.cfg.CacheBytes, 0) / int64(len(l.stores))
-	for _, e := range l.stores {
-		e.mu.Lock()
-		e.cache.limit = limit
-		e.cache.shrink()
-		e.mu.Unlock()
+}
+
+// evictThrough removes the entries up to and including index from the cache.
+func (e *Entries) evictThrough(index uint64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if len(e.cache.entries) > 0 { // a removed store must not be charged again
+		e.cache.removeTo(index+1, e.last.Load())
 	}
 }
 
@@ -92,6 +102,6 @@ func (l *Log) shareCacheLocked() {
 func (e *Entries) dropCache() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.cache.entries, e.cache.bytes = nil, 0
 	e.cache.account.Clear()
-	e.cache = cache{}
 }

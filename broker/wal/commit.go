@@ -107,7 +107,7 @@ func (l *Log) write(b *batch) (pos int64, err error) {
 	}
 	f := l.active
 	pos = f.end.Load()
-	b.buf = sealBatch(b.buf, f.seed, l.nextBatch, b.records)
+	b.buf = sealBatch(b.buf, f.seed, l.nextBatch, b.records, b.checked)
 	if err := l.writeBatch(b, pos); err != nil {
 		return 0, l.failOrPoison("write "+f.path+" in", err)
 	}

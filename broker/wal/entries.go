@@ -131,7 +131,8 @@ func (e *Entries) Append(entries []Entry) error {
 			return fmt.Errorf("wal: entry %d of %s has %d bytes, over the limit of %d", entries[i].Index, e.key, size, maxItemBytes)
 		}
 	}
-	defer e.finishAppend()
+	cached := cachedAppend{store: e, last: entries[len(entries)-1].Index}
+	defer e.finishAppend(&cached)
 	refs := make([]entryRef, 0, len(entries))
 	for rest := entries; len(rest) > 0; {
 		n, size := 1, entrySize(&rest[0])
@@ -146,7 +147,7 @@ func (e *Entries) Append(entries []Entry) error {
 		}
 		rest = rest[n:]
 	}
-	e.addCommitted(entries, refs)
+	cached.bytes = e.addCommitted(entries, refs)
 	return nil
 }
 
@@ -167,7 +168,7 @@ func (e *Entries) write(entries []Entry, size int, refs []entryRef) ([]entryRef,
 	e.positions = e.positions[:0]
 	for i := range entries {
 		e.positions = append(e.positions, uint32(len(b.buf)))
-		b.buf = appendEntry(b.buf, e.id, &entries[i])
+		b.addEntry(e.id, &entries[i])
 	}
 	e.l.trackSharing(&e.ownerBase)
 	e.l.appends.Add(uint64(len(entries)))
@@ -184,14 +185,17 @@ func (e *Entries) write(entries []Entry, size int, refs []entryRef) ([]entryRef,
 	return refs, nil
 }
 
-// finishAppend releases the file pins that protected the append in progress.
-func (e *Entries) finishAppend() {
+// finishAppend releases the file pins that protected the append in progress, and enforces the cache's limit.
+func (e *Entries) finishAppend(cached *cachedAppend) {
 	e.l.mu.Lock()
+	defer e.l.mu.Unlock()
 	e.appendingFrom = 0
-	e.l.mu.Unlock()
+	if cached.bytes > 0 {
+		e.l.cacheOrder.add(*cached, e.l.cfg.CacheBytes)
+	}
 }
 
-func (e *Entries) addCommitted(entries []Entry, refs []entryRef) {
+func (e *Entries) addCommitted(entries []Entry, refs []entryRef) (cachedBytes int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.first.Load() == 0 {
@@ -199,7 +203,7 @@ func (e *Entries) addCommitted(entries []Entry, refs []entryRef) {
 	}
 	e.refs = append(e.refs, refs...)
 	e.last.Store(entries[len(entries)-1].Index)
-	e.cache.add(entries)
+	return e.cache.add(entries)
 }
 
 var errEntryGap = errors.New("entry index is not contiguous")

@@ -27,6 +27,7 @@ type Log struct {
 	batchTaken     *sync.Cond // broadcast when pending is replaced, or the log fails or closes
 	journals       map[string]*Journal
 	stores         map[string]*Entries
+	cacheOrder     cacheOrder
 	lastID         uint32
 	files          []*file // oldest first; the committer writes to the last
 	spares         []spareFile

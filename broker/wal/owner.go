@@ -74,7 +74,6 @@ func (l *Log) entriesLocked(key string) *Entries {
 	if e == nil {
 		e = newEntries(l.newOwnerLocked(spaceEntries, key))
 		l.stores[key] = e
-		l.shareCacheLocked()
 	}
 	return e
 }
@@ -92,6 +91,5 @@ func (l *Log) forgetLocked(o owner) {
 			e.dropCache()
 		}
 		delete(l.stores, s.key)
-		l.shareCacheLocked()
 	}
 }

@@ -158,9 +158,10 @@ func parseEntry(b []byte, r *record) error {
 	return nil
 }
 
-func entryCRC(b []byte) uint32 {
-	return crc32.Update(crc32.Checksum(b[:entryCRCPos], castagnoli), castagnoli, b[entryHeaderLen:])
-}
+// entrySeed returns the checksum of an entry's header, with which the checksum of its ext and data starts.
+func entrySeed(b []byte) uint32 { return crc32.Checksum(b[:entryCRCPos], castagnoli) }
+
+func entryCRC(b []byte) uint32 { return crc32.Update(entrySeed(b), castagnoli, b[entryHeaderLen:]) }
 
 func appendPrefix(dst []byte, k kind, typ uint8, id uint32) []byte {
 	dst = append(dst, byte(k), typ, 0, 0)
