@@ -11,7 +11,11 @@ import (
 // logs are idle at any moment. Buffers larger than maxPooledAppendBuf are not pooled.
 var appendBufs = sync.Pool{New: func() any { return new([]byte) }}
 
-const maxPooledAppendBuf = 4 << 20
+const (
+	maxPooledAppendBuf = 4 << 20
+	// maxCopiedFrame is the size up to which copying a frame is cheaper than another system call.
+	maxCopiedFrame = 96 << 10
+)
 
 // Append writes records at the end of the log. It does not wait for a sync; Config.Committed reports when the records
 // are committed. It appends either all records or none. After ErrDiskFull or ErrReadOnly none was appended, and the
@@ -66,22 +70,15 @@ func (l *Log) append(recs []Record, logged bool) error {
 		return err
 	}
 
-	pos, stable := w.seg.end.Load(), l.synced.Load()
+	pos := w.seg.end.Load()
 	pooled := appendBufs.Get().(*[]byte) //nolint:errcheck // the pool contains only this type
-	if int64(cap(*pooled)) < size {
-		*pooled = make([]byte, 0, size)
-	}
-	buf := (*pooled)[:0]
-	for i := range recs {
-		buf = appendRecord(buf, &recs[i], w.seg.seed, stable)
-	}
 	defer func() {
-		if cap(buf) <= maxPooledAppendBuf {
+		if cap(*pooled) <= maxPooledAppendBuf {
 			appendBufs.Put(pooled)
 		}
 	}()
 	w.prefill.reserve(pos + size)
-	if n, err := w.file.WriteAt(buf, pos); err != nil {
+	if n, err := l.writeRecords(w, pooled, recs, pos); err != nil {
 		return l.handleWriteError(w, pos, n, err)
 	}
 
@@ -105,7 +102,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 		l.onJournalResult(recs[0].Base, next, nil)
 		return nil
 	}
-	if l.tryJournal(recs[0].Base, next, buf) {
+	if size <= int64(l.cfg.JournalMax) && l.tryJournal(recs[0].Base, next, *pooled) {
 		l.wantsPrefill.Store(false)
 		return nil
 	}
@@ -119,6 +116,34 @@ func (l *Log) append(recs []Record, logged bool) error {
 		l.maintainer.wake()
 	}
 	return nil
+}
+
+// writeRecords writes recs at pos, and returns the number of bytes written. It encodes them into buf, except that it
+// writes large frames from where they are. If the records fit Config.JournalMax, buf ends up with all of them.
+func (l *Log) writeRecords(w *writer, buf *[]byte, recs []Record, pos int64) (written int, err error) {
+	write := func(b []byte) bool {
+		var n int
+		n, err = w.file.WriteAt(b, pos+int64(written))
+		written += n
+		return err == nil
+	}
+	stable := l.synced.Load()
+	*buf = (*buf)[:0]
+	for i := range recs {
+		r := &recs[i]
+		if len(r.Frame) <= max(maxCopiedFrame, l.cfg.JournalMax) {
+			*buf = appendRecord(*buf, r, w.seg.seed, stable)
+			continue
+		}
+		if *buf = appendRecordHeader(*buf, r, w.seg.seed, stable); !write(*buf) || !write(r.Frame) {
+			return written, err
+		}
+		*buf = (*buf)[:0]
+	}
+	if len(*buf) > 0 {
+		write(*buf)
+	}
+	return written, err
 }
 
 // indexRecord adds the record written at pos to the active segment's index and returns the position after it. It locks

@@ -68,6 +68,35 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 	}
 }
 
+// An append with large frames needs several writes. If any of them fails, none of its records remains.
+func TestDiskFullWithinAnAppendOfLargeFrames(t *testing.T) {
+	records := []Record{batch(1, 1, 60), withProducer(batch(2, 1, maxCopiedFrame), 7, 0), batch(3, 1, maxCopiedFrame), batch(4, 1, 60)}
+	for write := range 5 {
+		for _, part := range []int{0, 30} {
+			d := newDisk(t)
+			cfg := d.config()
+			cfg.SegmentBytes = 1 << 20
+			l, _ := mustOpen(t, cfg)
+			mustAppend(t, l, batch(0, 1, 60))
+			noIndex := func(name string) bool { return !strings.Contains(name, indexSuffix) }
+			d.fs.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: noIndex, Skip: write, Times: 1, Err: syscall.ENOSPC, Bytes: part})
+			if err := l.Append(records); !errors.Is(err, ErrDiskFull) {
+				t.Fatalf("append whose write %d fails: got %v, want %v", write, err, ErrDiskFull)
+			}
+			reopened, rec := mustOpen(t, d.copy().config())
+			if rec.Next != 1 {
+				t.Fatalf("recovery after write %d failed at byte %d: got end %d, want 1", write, part, rec.Next)
+			}
+			mustClose(t, reopened)
+			mustAppend(t, l, records...)
+			mustClose(t, l)
+			reopened, _ = mustOpen(t, d.config())
+			checkDense(t, reopened, 0, 5)
+			mustClose(t, reopened)
+		}
+	}
+}
+
 // The disk fills up while segments are prefilled, rolled and trimmed.
 func TestDiskFillsUp(t *testing.T) {
 	for _, prefill := range []bool{false, true} {

@@ -26,7 +26,7 @@ type offsetRange struct{ from, next uint64 }
 // tryJournal offers the journal an append that is already written to the segment, and reports whether the journal
 // accepted it. If not, the append becomes durable only when the segment is synced.
 func (l *Log) tryJournal(from, next uint64, data []byte) bool {
-	if l.cfg.Journal == nil || l.policy.Load().mode != FsyncAlways || len(data) > l.cfg.JournalMax {
+	if l.cfg.Journal == nil || l.policy.Load().mode != FsyncAlways {
 		return false
 	}
 	// Records from AppendLogged are not in the journal. Until they are synced, a crash could lose them, and recovery

@@ -231,9 +231,14 @@ func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 	return h, nil
 }
 
-// appendRecord appends the encoded record to dst. It builds the header in place, because a local array would escape to
-// the heap when its checksum is computed.
+// appendRecord appends the encoded record to dst.
 func appendRecord(dst []byte, r *Record, seed uint32, stable uint64) []byte {
+	return append(appendRecordHeader(dst, r, seed, stable), r.Frame...)
+}
+
+// appendRecordHeader builds the header in place, because a local array would escape to the heap when its checksum is
+// computed.
+func appendRecordHeader(dst []byte, r *Record, seed uint32, stable uint64) []byte {
 	at := len(dst)
 	dst = append(dst, make([]byte, recordHeaderLen)...)
 	if r.HasProducer {
@@ -256,7 +261,7 @@ func appendRecord(dst []byte, r *Record, seed uint32, stable uint64) []byte {
 		h[17] |= flagCompressed
 	}
 	binary.BigEndian.PutUint32(h, crc32.Update(seed, castagnoli, h[4:]))
-	return append(dst, r.Frame...)
+	return dst
 }
 
 // checkRecord verifies that r starts at the wanted offset and can be read back. An error is a bug in the caller.
