@@ -96,6 +96,10 @@ func truncateUTF8(s string, n int) string {
 
 // uvarint reads an unsigned LEB128 number of at most 31 bits.
 func (c *cursor) uvarint(field string) uint32 {
+	if b := c.b; len(b) > 0 && b[0] < 0x80 && c.invalidField == "" { // most counts and lengths have one byte
+		c.b = b[1:]
+		return uint32(b[0])
+	}
 	v, n := binary.Uvarint(c.b)
 	if c.invalidField == "" && (n <= 0 || v > math.MaxInt32) {
 		c.invalidField = field

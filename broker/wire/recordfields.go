@@ -132,6 +132,10 @@ func (c *runCursor) readFields(count uint32, fields byte, a *Attributes) {
 }
 
 func (c *cursor) uvarint64(field string) uint64 {
+	if b := c.b; len(b) > 0 && b[0] < 0x80 && c.invalidField == "" { // most time deltas have one byte
+		c.b = b[1:]
+		return uint64(b[0])
+	}
 	v, n := binary.Uvarint(c.b)
 	if c.invalidField == "" && n <= 0 {
 		c.invalidField = field
