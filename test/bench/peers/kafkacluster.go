@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
@@ -25,10 +28,15 @@ const kafkaClusterProperties = `process.roles=broker,controller
 node.id=%d
 controller.quorum.voters=%s
 controller.listener.names=CONTROLLER
-listeners=PLAINTEXT://%s,CONTROLLER://%s
+listeners=%s
 log.dirs=data
 min.insync.replicas=2
 log.segment.delete.delay.ms=100
+`
+
+// kafkaPeerTLSProperties encrypts replication, with the cipher that Felix uses.
+const kafkaPeerTLSProperties = `inter.broker.listener.name=SSL
+` + kafkaTLSProperties + `listener.security.protocol.map=SSL:SSL,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
 `
 
 const felixClusterConfig = `node_id: n%[1]d
@@ -56,6 +64,7 @@ type kafkaCluster struct {
 
 	brokers   [clusterSize]program
 	topicDirs string // format of the pattern that matches a topic's directories in a broker's directory
+	peerTLS   bool   // whether Apache Kafka replicates over TLS; Felix always does
 
 	nativeAddrs, adminAddrs []string // of Felix's brokers
 }
@@ -86,7 +95,7 @@ func (c *kafkaCluster) start(ctx context.Context, parent, felix, jars string) (e
 	if felix != "" {
 		err = c.launchFelixBrokers(ctx, felix, addrs[0], addrs[1], addrs[2], addrs[3])
 	} else {
-		err = c.launchKafkaBrokers(ctx, jars, addrs[0], addrs[1])
+		err = c.launchKafkaBrokers(ctx, jars, addrs[0], addrs[1], addrs[2])
 	}
 	if err != nil {
 		return err
@@ -146,14 +155,21 @@ func (c *kafkaCluster) launchFelixBrokers(ctx context.Context, felix string, kaf
 	return nil
 }
 
-func (c *kafkaCluster) launchKafkaBrokers(ctx context.Context, jars string, kafka, controller []string) error {
+func (c *kafkaCluster) launchKafkaBrokers(ctx context.Context, jars string, kafka, controller, peer []string) error {
 	c.topicDirs = "data/%s-*"
 	var voters []string
 	for i, addr := range controller {
 		voters = append(voters, fmt.Sprint(i, "@", addr))
 	}
+	if _, err := c.writeIdentity(); err != nil {
+		return err
+	}
 	return inParallel(clusterSize, func(i int) error {
-		return c.brokers[i].launchApacheKafka(ctx, jars, fmt.Sprintf(kafkaClusterProperties, i, strings.Join(voters, ","), kafka[i], controller[i]))
+		listeners, extra := "PLAINTEXT://"+kafka[i]+",CONTROLLER://"+controller[i], ""
+		if c.peerTLS {
+			listeners, extra = listeners+",SSL://"+peer[i], strings.ReplaceAll(kafkaPeerTLSProperties, "location=", "location=../")
+		}
+		return c.brokers[i].launchApacheKafka(ctx, jars, fmt.Sprintf(kafkaClusterProperties, i, strings.Join(voters, ","), listeners)+extra)
 	})
 }
 
@@ -163,9 +179,11 @@ type clusterCounters struct {
 	stored   int64 // disk space of one topic
 	written  int64 // bytes that the kernel has written or will write to disk for the brokers
 	syscalls int64 // reads and writes of files and sockets
+
+	felix map[string]float64 // Felix's counters, without their labels
 }
 
-func (c *kafkaCluster) counters(topic string) (sum clusterCounters, _ error) {
+func (c *kafkaCluster) counters(ctx context.Context, topic string) (sum clusterCounters, _ error) {
 	for i := range c.brokers {
 		b := &c.brokers[i]
 		u, usageErr := b.usage()
@@ -183,7 +201,36 @@ func (c *kafkaCluster) counters(topic string) (sum clusterCounters, _ error) {
 		sum.written += written
 		sum.syscalls += reads + writes
 	}
+	sum.felix = map[string]float64{}
+	for _, addr := range c.adminAddrs {
+		if err := addMetrics(ctx, sum.felix, addr); err != nil {
+			return sum, err
+		}
+	}
 	return sum, nil
+}
+
+// addMetrics adds the Prometheus counters of the broker at addr to sums.
+func addMetrics(ctx context.Context, sums map[string]float64, addr string) error {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/metrics", nil)
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("GET %s: %s", r.URL, response.Status)
+	}
+	families, err := new(expfmt.NewTextParser(model.UTF8Validation)).TextToMetricFamilies(response.Body)
+	for name, family := range families {
+		for _, m := range family.GetMetric() {
+			sums[name] += m.GetCounter().GetValue()
+		}
+	}
+	return err
 }
 
 // diskSpace returns the allocated bytes in the directories that match pattern. File sizes would include the holes of

@@ -43,6 +43,7 @@ var _ = register("kafka-replicated", func(f *flag.FlagSet) scenario {
 	f.IntVar(&b.partitions, "partitions", 12, "number of partitions")
 	f.IntVar(&b.repeats, "repeats", 3, "number of measurements of each workload, whose medians are reported")
 	f.BoolVar(&b.fsync, "fsync", false, "create topics with flush.messages=1; Felix always syncs")
+	f.BoolVar(&b.peerTLS, "peer-tls", false, "make Apache Kafka replicate over TLS; Felix always does")
 	f.StringVar(&b.profile, "profile", "", "record the brokers with perf, in this file with the workload's name appended")
 	only := regexp.MustCompile("")
 	f.TextVar(only, "only", only, "run only workloads whose name matches this regular expression")
@@ -113,9 +114,9 @@ func (b *replicatedBench) run(ctx context.Context, w replicatedWorkload, leadIn,
 		}
 		defer stop()
 	}
-	before, beforeErr := b.counters(t.name)
+	before, beforeErr := b.counters(ctx, t.name)
 	r, err := load.run(duration)
-	after, afterErr := b.counters(t.name)
+	after, afterErr := b.counters(ctx, t.name)
 	records, payload, jit := float64(r.records), float64(r.payloadBytes), after.jit-before.jit
 	m := metrics{
 		"msgs_per_s":               records / r.elapsed.Seconds(),
@@ -125,6 +126,10 @@ func (b *replicatedBench) run(ctx context.Context, w replicatedWorkload, leadIn,
 		"stored_per_byte":          float64(after.stored-before.stored) / clusterSize / payload,
 		"written_per_byte":         float64(after.written-before.written) / clusterSize / payload,
 		"fetched_per_byte":         float64(r.fetchedBytes) / orderConsumers / payload,
+	}
+	if grown := func(name string) float64 { return after.felix[name] - before.felix[name] }; len(b.adminAddrs) > 0 {
+		m["forwarded_share"] = grown("felix_forwarded_publishes_total") / max(grown("felix_publish_requests_total"), 1)
+		m["proxied_share"] = grown("felix_relay_records_total") / records
 	}
 	m.addPercentiles("_us", r.latencies)
 	return m, errors.Join(err, beforeErr, afterErr)
