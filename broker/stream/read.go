@@ -44,7 +44,9 @@ func (r *Record) Size() int { return len(r.Payload) + len(r.Key) + len(r.Headers
 // that Read encountered. Read does not wait for new records, and later calls do not overwrite the returned records. The
 // error is a *CursorError if From is outside the log.
 func (s *Shard) Read(ctx context.Context, o ReadOptions) (records []Record, next uint64, err error) {
-	s.watchers.ringWrites.Store(ringWritesPerRead)
+	if o.Batches == nil { // a reader of whole batches also reads from BatchLog
+		s.watchers.ringWrites.Store(ringWritesPerRead)
+	}
 	o.From = s.skipRemovedControl(o.From)
 	mark := s.Mark()
 	if _, err := s.resolveStart(wire.StartAt(o.From), mark); err != nil {

@@ -8,8 +8,13 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// ringWritesPerRead is the number of compressed write groups that enter the ring after a call of Shard.Read.
-const ringWritesPerRead = 64
+const (
+	// ringWritesPerRead is the number of write groups that enter the ring for a caller of Shard.Read.
+	ringWritesPerRead = 64
+	// bulkGroupBytes is the size from which a replica's write group is cheaper to read from the page cache than to keep
+	// in the ring.
+	bulkGroupBytes = 64 << 10
+)
 
 // Stored returns the batch as brokers send and store it. If p is compressed, the result's Bytes are p.Compressed.
 func (p *Publish) Stored() wire.Records {
@@ -70,10 +75,20 @@ func (g *writeGroup) expand() bool {
 	return true
 }
 
-// needsRing reports whether g should enter the ring. Compressed batches do so only for readers that need plain frames.
-// The result affects only speed: a subscription that starts meanwhile reads g from the log.
+// needsRing reports whether g should enter the ring. Compressed batches and a replica's bulk writes do so only for
+// readers that need plain frames. The result affects only speed: a subscription that starts meanwhile reads g from the
+// log.
 func (s *Shard) needsRing(g *writeGroup) bool {
-	return !slices.ContainsFunc(g.publishes, (*Publish).isCompressed) || s.hasRingReaders()
+	_, isReplica := s.store.(*replicaShard)
+	costly := slices.ContainsFunc(g.publishes, (*Publish).isCompressed) || isReplica && g.recordBytes() >= bulkGroupBytes
+	return !costly || s.hasRingReaders()
+}
+
+func (g *writeGroup) recordBytes() (n int) {
+	for _, p := range g.publishes {
+		n += len(p.Records.Bytes)
+	}
+	return n
 }
 
 // hasRingReaders reports whether the shard has subscriptions or was read recently. Each call counts as a write.
@@ -116,6 +131,17 @@ func (s *Shard) CompressedLog() *seglog.Log {
 		return nil
 	}
 	return s.segmentLog()
+}
+
+// BatchLog returns the shard's log if the batch at offset may be compressed or have bypassed the ring, and otherwise nil.
+// The caller may only read the log, and only within the shard's Bounds.
+func (s *Shard) BatchLog(offset uint64) *seglog.Log {
+	if s.bypassedBytes.Load() > 0 {
+		if oldest, ok := s.tail.oldest(); !ok || offset < oldest {
+			return s.segmentLog()
+		}
+	}
+	return s.CompressedLog()
 }
 
 // HasCompressed reports whether the local log has ever stored a compressed batch.

@@ -83,6 +83,35 @@ func TestCompressedBatchesEnterTheRingOnlyForReaders(t *testing.T) {
 	})
 }
 
+func TestBulkWritesEnterAReplicasRingOnlyForReaders(t *testing.T) {
+	forEachStoredShard(t, func(t *testing.T, s *Shard) {
+		_, isReplica := s.store.(*replicaShard)
+		step := func(when string, size int, want bool) {
+			t.Helper()
+			n, payload := s.Mark(), strings.Repeat("x", size)
+			testkit.Must(t, (<-send(s, Publish{Records: records(payload)})).Err)
+			want = want || !isReplica
+			if _, _, _, got := s.tail.seek(n); got != want || (s.BatchLog(n) == nil) != want {
+				t.Errorf("publish %s: got in ring %t and BatchLog %p, want in ring %t", when, got, s.BatchLog(n), want)
+			}
+			got, _, err := s.Read(t.Context(), ReadOptions{From: n, Batches: new(PageBatches)})
+			if err != nil || len(got) != 1 || string(got[0].Payload) != payload {
+				t.Errorf("read %s: got %d records and %v, want the published record", when, len(got), err)
+			}
+		}
+		step("of a small batch", 100, true)
+		step("with a reader of whole batches", bulkGroupBytes, false)
+		step("of a small batch after a bypass", 100, true)
+		sub := subscribe(t, s, offered(s.Mark()))
+		step("with a subscription", bulkGroupBytes, true)
+		sub.Close()
+		step("after the subscription", bulkGroupBytes, false)
+		_, _, err := s.Read(t.Context(), ReadOptions{})
+		testkit.Must(t, err)
+		step("after a read", bulkGroupBytes, true)
+	})
+}
+
 func TestRetryMayUseEitherForm(t *testing.T) {
 	forEachStoredShard(t, func(t *testing.T, s *Shard) {
 		for sequence, compressed := range []bool{true, false} {

@@ -232,7 +232,7 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 		if end != 0 {
 			o.End = min(o.End, end)
 		}
-		if log := r.shard.CompressedLog(); log != nil {
+		if log := r.shard.BatchLog(offset); log != nil {
 			if batches, err := c.readStored(r.Following(), log, key, o, b); len(batches) > 0 || err != nil {
 				return c.countEncoded(batches), err
 			}
