@@ -254,14 +254,19 @@ func (m *member) start(ctx context.Context) error {
 
 // watchCluster notifies routing of each leader change, and fails the broker if the cluster stops with an error.
 func (m *member) watchCluster(ctx context.Context) {
+	leadersChanged, draining := m.cluster.LeadersChanged(), false
+	m.b.env.Routes.Notify()
 	for {
-		changed := m.cluster.LeadersChanged()
-		m.b.env.Routes.Notify()
+		catalogChanged := m.cluster.Changed()
+		draining = m.isDraining(draining)
 		select {
-		case <-changed:
+		case <-leadersChanged:
+			leadersChanged = m.cluster.LeadersChanged()
+			m.b.env.Routes.Notify()
+		case <-catalogChanged:
 		case <-m.cluster.Done():
 			if err := m.cluster.Err(); err != nil {
-				m.b.fail(m.markDecommissioned(err))
+				m.b.fail(m.markDecommissioned(err, m.isDraining(draining)))
 			}
 			return
 		case <-ctx.Done():
@@ -278,13 +283,18 @@ func (e decommissionedError) Unwrap() error { return e.error }
 // Decommissioned tells `felix serve` that the broker has stopped as requested.
 func (decommissionedError) Decommissioned() {}
 
-// markDecommissioned wraps err if it reports a planned removal. A fenced or replaced broker has failed instead. So has
-// one with cluster.rejoin, which its supervisor must restart.
-func (m *member) markDecommissioned(err error) error {
-	if !errors.Is(err, cluster.ErrRemoved) || m.b.cfg.Cluster.Rejoin {
-		return err
+// isDraining reports whether the catalog lists this instance as draining. After the broker's removal it returns last.
+func (m *member) isDraining(last bool) bool {
+	if b, listed := m.cluster.State().Broker(m.self.Node); listed {
+		return b.Instance == m.self.Instance && b.Draining
 	}
-	if b, listed := m.cluster.State().Broker(m.self.Node); listed && (b.Instance != m.self.Instance || !b.Draining) {
+	return last
+}
+
+// markDecommissioned wraps err if it reports a removal after a drain. Any other removed broker has failed. So has one
+// with cluster.rejoin, which its supervisor must restart.
+func (m *member) markDecommissioned(err error, draining bool) error {
+	if !draining || !errors.Is(err, cluster.ErrRemoved) || m.b.cfg.Cluster.Rejoin {
 		return err
 	}
 	return decommissionedError{err}
