@@ -101,6 +101,7 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	if err != nil {
 		return Restored{}, err
 	}
+	r.warnCacheGroups(ctx, plan, existing, o.Until)
 	canRewind := sync.OnceValue(func() bool { return r.precedingBackupHasAll(ctx, sel) })
 	result := Restored{Backup: sel.id, Created: sel.created, Streams: make([]RestoredStream, 0, len(plan))}
 	for i := range plan {
