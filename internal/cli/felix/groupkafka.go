@@ -12,7 +12,10 @@ import (
 	"felix.dev/felix/internal/text/term"
 )
 
-var errKafkaGroup = errors.New("'felix group' only lists and describes Kafka groups; use Kafka's tools to reset or delete them")
+var (
+	errKafkaGroup  = errors.New("'felix group' only lists and describes Kafka groups; use Kafka's tools to reset or delete them")
+	errKafkaPrefix = errors.New(`the prefix "` + admin.KafkaGroupPrefix + `" is reserved for Kafka groups, which Kafka clients create; choose another name`)
+)
 
 func (g selectedGroup) hasKafkaPrefix() bool {
 	return strings.HasPrefix(g.name, admin.KafkaGroupPrefix)
@@ -25,7 +28,7 @@ func (g selectedGroup) checkNewName(ctx context.Context) error {
 	}
 	err := g.requireExists(ctx)
 	if errors.Is(err, errKafkaGroup) {
-		return fmt.Errorf("create group %q: the prefix %q is reserved for Kafka groups, which Kafka clients create; choose another name", g.name, admin.KafkaGroupPrefix)
+		return fmt.Errorf("create group %q: %w", g.name, errKafkaPrefix)
 	}
 	return err
 }

@@ -43,6 +43,10 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 	began := time.Now()
 	ctx, end := r.withIdleTimeout(ctx)
 	defer end(nil)
+	g := selectedGroup{Group: c.Group(r.stream, r.opts.group), app: r.app, client: c, stream: r.stream, name: r.opts.group}
+	if err := g.checkNewName(ctx); errors.Is(err, errKafkaPrefix) { // Consume retries or reports any other failure
+		return err
+	}
 	cfg := client.ConsumeConfig{Metadata: r.opts.output == "json", GracePeriod: -1, OnError: func(err error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
