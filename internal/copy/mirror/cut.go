@@ -114,10 +114,13 @@ func (c catalogs) noteBlocker(names []admin.Name, streams []mirrorstatus.Stream,
 	}
 }
 
-// unnamedBlocker returns a stream that is not among the names, and that holds positions back if a mirror selects it.
-func (c catalogs) unnamedBlocker(names []admin.Name) (admin.Name, bool) {
+// unnamedBlocker returns a stream that is not selected, and that holds positions back if a mirror selects it.
+func (c catalogs) unnamedBlocker(selected []admin.Name) (admin.Name, bool) {
+	if len(selected) == 0 { // all streams are selected
+		return admin.Name{}, false
+	}
 	for _, name := range c.names(nil) {
-		if p := c.pair(name); p.holdsResults() && !p.canReachCut() && !slices.Contains(names, name) {
+		if p := c.pair(name); p.holdsResults() && !p.canReachCut() && !slices.Contains(selected, name) {
 			return name, true
 		}
 	}

@@ -49,7 +49,7 @@ func (m *Mirror) Status(ctx context.Context) (mirrorstatus.Report, error) {
 	}
 	err = g.Wait()
 	c.noteBlocker(names, report.Streams, c.blocker(names, report.Streams))
-	if name, found := c.unnamedBlocker(names); found {
+	if name, found := c.unnamedBlocker(m.Streams); found {
 		adminretry.Noticef(ctx, "%s is not being copied, so it holds all group positions back if the mirror selects it", name)
 	}
 	return report, cmp.Or(err, ctx.Err())
