@@ -40,7 +40,7 @@ func (o Owner) CatalogOwner() catalog.Owner { return catalog.Owner(o) }
 
 // CatalogCondition converts c to its catalog form.
 func (c StreamCondition) CatalogCondition() catalog.Condition {
-	out := catalog.Condition{Incarnation: c.Incarnation}
+	out := catalog.Condition{Incarnation: c.Incarnation, MirrorEpoch: c.MirrorEpoch}
 	if c.Compaction != nil {
 		out.Compaction = new(c.Compaction.toCatalog())
 	}

@@ -3,7 +3,12 @@ package admin
 import (
 	"context"
 	"net/http"
+
+	"felix.dev/felix/broker/internal/base/capability"
 )
+
+// ReasonNotFinalized is the reason of an error for a request that needs a format version that is not finalized.
+const ReasonNotFinalized = capability.Reason
 
 // Upgrades reports and finalizes the format version of a cluster or a standalone broker.
 type Upgrades interface {

@@ -101,7 +101,8 @@ type StandbyRequest struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Whether to copy the source even if a stream that replaced it in a failover was deleted.
 	Resync bool `json:"resync,omitempty"`
-	// Creation time of the source. A source that is older than such a deletion is rejected, unless resync is set.
+	// Creation time of the source. A source that is older than such a deletion is rejected, unless resync is set or
+	// its turn has reached that of the deleted stream.
 	SourceCreatedAt time.Time `json:"source_created_at,omitzero"`
 }
 

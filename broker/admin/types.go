@@ -176,6 +176,8 @@ type StreamCondition struct {
 	Owner *Owner `json:"owner,omitempty"`
 	// Expected compaction settings. Not checked if unset.
 	Compaction *Compaction `json:"compaction,omitempty"`
+	// Expected mirror epoch, which is 0 for a stream that never had a role. Not checked if unset. It requires format version 9.
+	MirrorEpoch *uint64 `json:"mirror_epoch,omitempty"`
 }
 
 // Stream is a stream's settings and state.

@@ -88,6 +88,8 @@ func Requires(cmd Command) capability.Capability {
 		return capability.Cordons
 	case usesRoleReason(cmd):
 		return capability.RoleReasons
+	case usesRoleCondition(cmd):
+		return capability.RoleConditions
 	case usesKafkaRouting(cmd):
 		return capability.KafkaRouting
 	case usesPlacements(cmd):

@@ -40,6 +40,10 @@ type Mirror struct {
 	Reason    string `json:"reason,omitempty"` // added in format version 9
 }
 
+func (m *Mirror) epochConflict(want uint64) error {
+	return fmt.Errorf("%w: its role has changed, and its mirror epoch is %d instead of %d", ErrConflict, m.Epoch, want)
+}
+
 // SourceState is what a standby copies from its source's entry, apart from the settings.
 type SourceState struct {
 	Version uint64 `json:"version,omitempty"`
@@ -168,7 +172,7 @@ func (s *MirrorStep) apply(t *transition, existing *Entry, places []ShardPlace) 
 	switch m := &e.Mirror; {
 	case s.isRepeated(*m):
 	case s.Epoch != m.Epoch:
-		err = fmt.Errorf("%w: its role has changed, and its mirror epoch is %d instead of %d", ErrConflict, m.Epoch, s.Epoch)
+		err = m.epochConflict(s.Epoch)
 	case s.Action == Demote:
 		err = s.demote(&e)
 	case s.Action == RecoverDemotion:

@@ -43,18 +43,20 @@ type superseded struct {
 	Source string `json:"source"`
 	// Deleted is the time of the deletion. The lost cluster may have recreated the source before the failover.
 	Deleted time.Time `json:"deleted"`
+	// Turn is the turn of the deleted stream. A source that has reached it was promoted since, and is not obsolete.
+	Turn uint64 `json:"turn"`
 }
 
 func (m Mirror) supersededAt(deleted time.Time) superseded {
 	if m.Standby || m.Reason != mirrorrole.Failover {
 		return superseded{}
 	}
-	return superseded{Source: m.Peer, Deleted: deleted.UTC()}
+	return superseded{Source: m.Peer, Deleted: deleted.UTC(), Turn: m.Turn}
 }
 
 func (s superseded) rejects(n *NewStandby) bool {
 	older := !n.SourceCreated.IsZero() && n.SourceCreated.Before(s.Deleted)
-	return s.Source != "" && !n.Resync && (n.Peer == s.Source || older)
+	return s.Source != "" && !n.Resync && n.Turn < s.Turn && (n.Peer == s.Source || older)
 }
 
 func usesRoleReason(cmd Command) bool {

@@ -13,7 +13,7 @@ import (
 func TestRoleReasonsRequireVersion9(t *testing.T) {
 	create := createStandby(incarnation(2))
 	create.Standby.Incomplete, create.Standby.Resync, create.Standby.SourceCreated = true, true, epoch
-	commands := []Command{create, ImportStreams{Graves: []tombstone{{name: name("s"), floors: []uint64{7}, superseded: superseded{incarnation(2), epoch}}}}}
+	commands := []Command{create, ImportStreams{Graves: []tombstone{{name: name("s"), floors: []uint64{7}, superseded: superseded{incarnation(2), epoch, 1}}}}}
 	for _, step := range []*MirrorStep{
 		{Action: SetRoleReason, Epoch: 1},
 		{Action: AbortSwitch, Epoch: 1},
@@ -69,7 +69,23 @@ func TestStreamDeletedAfterAFailoverIsNotCopiedAgain(t *testing.T) {
 	if g := c.State().tombstones.find(name("s").key()).value; g.superseded.rejects(newer.Standby) {
 		t.Errorf("copy a source that is newer than the tombstone %+v: got a rejection, want none", g)
 	}
+	promoted := *create.Standby
+	promoted.Turn = 1
+	if g := c.State().tombstones.find(name("s").key()).value; g.superseded.rejects(&promoted) {
+		t.Errorf("copy a source that has reached the turn of the tombstone %+v: got a rejection, want none", g)
+	}
 	create.Standby.Resync = true
 	_, _, err = c.CreateFrom(create)
 	testkit.Must(t, err)
+}
+
+func TestRoleConditionsRequireVersion9(t *testing.T) {
+	only := Condition{MirrorEpoch: new(uint64(0))}
+	commands := []Command{SealStream{Name: name("s"), If: only}, UpdateStream{Name: name("s"), Change: Change{If: only}}}
+	golden(t, "testdata/commands-v9-roleconditions.jsonl", 9, commands)
+	for _, cmd := range commands {
+		if got := Requires(cmd); got != capability.RoleConditions {
+			t.Errorf("Requires(%+v): got %s, want %s", cmd, got, capability.RoleConditions)
+		}
+	}
 }

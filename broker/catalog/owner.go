@@ -44,6 +44,9 @@ type Condition struct {
 	Owner       *Owner `json:"owner,omitempty"`       // nil matches any owner; a zero Owner matches only an unowned stream
 	// Compaction, unless nil, must equal the stream's settings. It requires command version 8.
 	Compaction *Compaction `json:"compaction,omitempty"`
+	// MirrorEpoch, unless nil, must equal Mirror.Epoch, which rises with each change of the role. It requires command
+	// version 9.
+	MirrorEpoch *uint64 `json:"mirror_epoch,omitempty"`
 }
 
 // ErrConflict means that a stream does not satisfy a Condition.
@@ -58,6 +61,14 @@ func (c Condition) Holds(e *Entry) error {
 		return fmt.Errorf("%w: it belongs to %s", ErrConflict, e.Owner)
 	case c.Compaction != nil && c.Compaction.normalized() != e.Spec.Compaction:
 		return fmt.Errorf("%w: its compaction settings have changed; check them and try again", ErrConflict)
+	case c.MirrorEpoch != nil && *c.MirrorEpoch != e.Mirror.Epoch:
+		return e.Mirror.epochConflict(*c.MirrorEpoch)
 	}
 	return nil
+}
+
+func usesRoleCondition(cmd Command) bool {
+	update, _ := cmd.(UpdateStream)
+	seal, _ := cmd.(SealStream)
+	return update.Change.If.MirrorEpoch != nil || seal.If.MirrorEpoch != nil
 }

@@ -26,7 +26,7 @@ const MaxGroups = 64
 // latestVersions maps a command kind to its highest version. Kinds that have only version 1 are omitted.
 var latestVersions = map[Kind]int{
 	FoundCluster{}.kind(): 7, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 9,
-	CreateStream{}.kind(): 9, UpdateStream{}.kind(): 9, SealStream{}.kind(): 8,
+	CreateStream{}.kind(): 9, UpdateStream{}.kind(): 9, SealStream{}.kind(): 9,
 	BeginMove{}.kind(): 7, FinishMove{}.kind(): 7, CancelMove{}.kind(): 7, AddGroups{}.kind(): 7,
 	PinShard{}.kind(): 7, PinLeader{}.kind(): 7, SetAutoRebalance{}.kind(): 7,
 	StartRebalance{}.kind(): 7, FinishRebalance{}.kind(): 7, CancelRebalance{}.kind(): 7, Finalize{}.kind(): 8,
@@ -41,6 +41,8 @@ func CommandVersion(cmd Command) int {
 		return int(capability.Cordons.Version())
 	case usesRoleReason(cmd):
 		return int(capability.RoleReasons.Version())
+	case usesRoleCondition(cmd):
+		return int(capability.RoleConditions.Version())
 	case usesPlacements(cmd), usesKafkaRouting(cmd):
 		return versionKeyOrder
 	case usesShardLimit(cmd), usesEpochs(cmd), usesCompaction(cmd), usesStorageCompression(cmd), usesTopicConfig(cmd), usesMirror(cmd):

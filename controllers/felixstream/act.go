@@ -38,11 +38,7 @@ func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decisio
 			r.applyEachSetting(ctx, s, d, cluster)
 		}
 	case callDelete:
-		if err = fence(ctx, s, d.fence, cluster); err != nil {
-			s.brokerProblem = unavailableProblem(s.broker, err)
-			return decideDeletion(s) // the next reconcile reads the role again
-		}
-		err = cluster.DeleteStreamIf(ctx, wireName(s.stream), d.condition)
+		err = deleteStream(ctx, s, d.condition, cluster)
 	}
 	if err != nil {
 		r.lists.recordChange(brokerKey(s.stream), nil)
@@ -65,6 +61,19 @@ type demoter interface {
 	DemoteStream(ctx context.Context, name admin.Name, req admin.DemoteRequest) (admin.Demoted, error)
 }
 
+// deleteStream deletes the stream if it meets the condition. Brokers that cannot check its role get a deletionFence first.
+func deleteStream(ctx context.Context, s *snapshot, only admin.StreamCondition, cluster fleet.Cluster) error {
+	err := cluster.DeleteStreamIf(ctx, wireName(s.stream), only)
+	if only.MirrorEpoch == nil || !lacksRoleConditions(err) {
+		return err
+	}
+	if err := fence(ctx, s, deletionFence(s), cluster); err != nil {
+		return err
+	}
+	only.MirrorEpoch = nil
+	return cluster.DeleteStreamIf(ctx, wireName(s.stream), only)
+}
+
 // fence sends the demotion that precedes a deletion. req may be nil. It succeeds if the stream is missing or the brokers
 // support no demotions, because no mirror can demote the stream either.
 func fence(ctx context.Context, s *snapshot, req *admin.DemoteRequest, cluster fleet.Cluster) error {
@@ -82,8 +91,9 @@ func fence(ctx context.Context, s *snapshot, req *admin.DemoteRequest, cluster f
 // handleCallError returns the decision that replaces d after its call has failed.
 func handleCallError(s *snapshot, d decision, v callError) decision {
 	d.event = nil
+	roleMayHaveChanged := v.conflict && d.condition.MirrorEpoch != nil // the next reconcile reads the stream again
 	switch {
-	case d.call == callDelete && v.stale:
+	case d.call == callDelete && v.stale && !roleMayHaveChanged:
 		return decision{} // the stream was already deleted or has another owner, so nothing is left to delete
 	case d.call == callDelete:
 		s.brokerProblem = v.problem

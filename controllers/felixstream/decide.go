@@ -45,7 +45,6 @@ type decision struct {
 	spec           admin.StreamSpec      // argument of callCreate, or the goal of callUpdate
 	change         admin.StreamChange    // argument of callUpdate
 	condition      admin.StreamCondition // precondition of callDelete
-	fence          *admin.DemoteRequest  // demotion that must succeed before callDelete, or nil
 	event          *pendingEvent         // event to record after the call succeeds
 
 	blockingProblem *status.StreamProblem // why the stream cannot be managed, or nil

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/status"
@@ -41,7 +39,7 @@ func decideDeletion(s *snapshot) decision {
 	case s.brokerProblem != nil && s.broker.DeletionTimestamp != nil:
 		return abandon("FelixBroker %s is being deleted and its brokers are unavailable", s.broker.Name)
 	case s.brokerProblem != nil && terminatingFor(s) > deletionTimeout:
-		return abandon("FelixBroker %s did not confirm the deletion within %s%s", s.broker.Name, deletionTimeout, fenceNotice(s.broker))
+		return abandon("FelixBroker %s did not confirm the deletion within %s%s", s.broker.Name, deletionTimeout, fenceNotice(s))
 	case s.brokerProblem != nil:
 		return decision{needsFinalizer: true, retry: true, blockingProblem: deletionBlockedProblem(s.brokerProblem)}
 	case s.actual != nil && isCopy(s.actual) && s.actual.Mirror.Peer != deletionID(s.actual):
@@ -49,34 +47,38 @@ func decideDeletion(s *snapshot) decision {
 		return abandon("it is a standby or in a drill, and may be the only copy; delete it with 'felix stream delete'")
 	default:
 		return decision{
-			needsFinalizer: true, call: callDelete, condition: admin.StreamCondition{Owner: new(ownerOf(s.stream))}, fence: deletionFence(s),
+			needsFinalizer: true, call: callDelete, condition: deletionCondition(s),
 			event: &pendingEvent{reason: "StreamDeleted", action: "Delete", text: fmt.Sprintf("deleted stream %s and its records", wireName(s.stream))},
 		}
 	}
 }
 
-// deletionFence returns the demotion that keeps a mirror from demoting the stream during its deletion, or nil if none is
-// needed. A deletion cannot be conditional on the stream's role, but the brokers accept only one of two demotions.
+// deletionCondition keeps a deletion from removing another owner's stream, or a stream that a mirror has demoted since
+// it was read.
+func deletionCondition(s *snapshot) admin.StreamCondition {
+	only := admin.StreamCondition{Owner: new(ownerOf(s.stream))}
+	if st := s.actual; st != nil && st.Spec.Owner == *only.Owner {
+		only.Incarnation, only.MirrorEpoch = st.Incarnation, new(st.Mirror.Epoch)
+	}
+	return only
+}
+
+// deletionFence returns the demotion that replaces a condition on the role before format version 9, or nil if none is
+// needed. The brokers accept only one of two demotions, so a mirror cannot demote the stream afterwards.
 func deletionFence(s *snapshot) *admin.DemoteRequest {
 	st := s.actual
-	if st == nil || st.Spec.Owner != ownerOf(s.stream) || st.Mirror.Standby || st.Restore.Pending ||
-		s.broker.Spec.Mirror == nil && s.broker.Spec.MirrorAccess == nil && st.Mirror.Peer == "" {
-		return nil
-	}
+	mirrored := s.broker.Spec.Mirror != nil || s.broker.Spec.MirrorAccess != nil || st.Mirror.Peer != ""
 	// Deleting a Postgres standby would leave its state in the database, and a switch copies none of its records.
-	if st.Spec.Durability == string(v1alpha1.DurabilityPostgres) {
-		return nil
-	}
-	// A demotion erases the record of a failover, which keeps the mirror from copying the stream back from a lost source.
-	if st.Mirror.Reason == admin.RoleFailover && !meta.IsStatusConditionTrue(s.broker.Status.Conditions, v1alpha1.ConditionMirrorHealthy) {
+	if !mirrored || st.Mirror.Standby || st.Restore.Pending || st.Spec.Durability == string(v1alpha1.DurabilityPostgres) {
 		return nil
 	}
 	return &admin.DemoteRequest{Incarnation: st.Incarnation, Epoch: st.Mirror.Epoch, Successor: deletionID(st), Force: true}
 }
 
-// fenceNotice returns the end of the message for an abandoned deletion whose demotion may have succeeded.
-func fenceNotice(b *v1alpha1.FelixBroker) string {
-	if b.Spec.Mirror == nil && b.Spec.MirrorAccess == nil {
+// fenceNotice returns the end of the message for an abandoned deletion. The stream may be unreadable by then, so it is
+// unknown whether an earlier reconcile has demoted it.
+func fenceNotice(s *snapshot) string {
+	if wireName(s.stream).IsCache() {
 		return ""
 	}
 	return "; if the stream is now read-only, delete it with 'felix stream delete', or keep it with 'felix mirror promote --force'"

@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/status"
+	"felix.dev/felix/internal/rules/oldbroker"
 )
 
 // unavailableProblem converts a failed request into a problem for the status. The message omits the text of connection
@@ -32,6 +33,8 @@ type callError struct {
 	problem *status.StreamProblem
 	// stale reports that the stream was deleted, created or given another owner since it was observed.
 	stale bool
+	// conflict reports that the stream exists and fails a precondition. It implies stale.
+	conflict bool
 	// permanent reports that retrying cannot succeed until the spec or the cluster changes.
 	permanent bool
 }
@@ -47,7 +50,10 @@ func classifyError(b *v1alpha1.FelixBroker, err error) callError {
 	}
 	switch response.Code {
 	case admin.CodeNotFound, admin.CodeConflict, admin.CodeAlreadyExists:
-		return callError{problem: newProblem(v1alpha1.ReasonApplying, "the stream was modified concurrently: %s", response.Message), stale: true}
+		return callError{
+			problem: newProblem(v1alpha1.ReasonApplying, "the stream was modified concurrently: %s", response.Message),
+			stale:   true, conflict: response.Code == admin.CodeConflict,
+		}
 	case admin.CodeInvalidRequest:
 		return callError{problem: newProblem(v1alpha1.ReasonInvalid, "the brokers rejected the request: %s", response.Message), permanent: true}
 	case admin.CodeRefused, admin.CodeLimitExceeded, admin.CodeForbidden:
@@ -58,5 +64,11 @@ func classifyError(b *v1alpha1.FelixBroker, err error) callError {
 }
 
 func isNotFinalized(e *admin.Error) bool {
-	return e.Detail != nil && e.Detail.Reason == "not_finalized"
+	return e.Detail != nil && e.Detail.Reason == admin.ReasonNotFinalized
+}
+
+// lacksRoleConditions reports whether err shows that the brokers' release or format version cannot check a stream's role.
+func lacksRoleConditions(err error) bool {
+	e, ok := errors.AsType[*admin.Error](err)
+	return ok && (isNotFinalized(e) || e.Code == admin.CodeInvalidRequest && oldbroker.RejectsField(e.Message, "mirror_epoch"))
 }

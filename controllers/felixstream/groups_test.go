@@ -133,7 +133,7 @@ func TestGroupErrorsDoNotBlockTheStream(t *testing.T) {
 		retry              bool
 	}{
 		{"earlier release", "GroupSettings", v1alpha1.ReasonNotSupported, &admin.Error{Code: admin.CodeNotFound, Message: "no such path: /v1/streams/a/b/c/groups/d"}, false},
-		{"not finalized", "GroupSettings", v1alpha1.ReasonNotSupported, &admin.Error{Code: admin.CodeRefused, Detail: &admin.Detail{Reason: "not_finalized"}}, false},
+		{"not finalized", "GroupSettings", v1alpha1.ReasonNotSupported, &admin.Error{Code: admin.CodeRefused, Detail: &admin.Detail{Reason: admin.ReasonNotFinalized}}, false},
 		{"feature not enabled", "ApplyGroup", v1alpha1.ReasonNotSupported, &admin.Error{Code: "feature_not_enabled"}, false},
 		{"too many groups", "ApplyGroup", v1alpha1.ReasonFailed, &admin.Error{Code: admin.CodeLimitExceeded}, false},
 		{"no leader", "GroupSettings", v1alpha1.ReasonBrokerNotReady, &admin.Error{Code: admin.CodeShardUnavailable}, true},

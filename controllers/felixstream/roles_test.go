@@ -25,6 +25,7 @@ type mirroredCluster struct {
 	beforeDelete func()
 	demoteErr    error
 	deleteErr    error
+	conditionErr error // rejects a condition on the role, as before format version 9
 }
 
 // newMirroredEnv returns an environment whose FelixBroker has the given mirror.
@@ -81,8 +82,14 @@ func (c *mirroredCluster) demoteTo(successor string) bool {
 }
 
 func (c *mirroredCluster) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
+	if only.MirrorEpoch != nil && c.conditionErr != nil {
+		return c.conditionErr
+	}
 	if c.beforeDelete(); c.deleteErr != nil {
 		return c.deleteErr
+	}
+	if only.MirrorEpoch != nil && *only.MirrorEpoch != c.role.Epoch {
+		return &admin.Error{Code: admin.CodeConflict, Message: "its role has changed"}
 	}
 	return c.Cluster.DeleteStreamIf(ctx, name, only)
 }
@@ -166,27 +173,48 @@ func TestNewStreamAfterSwitch(t *testing.T) {
 	}
 }
 
+var (
+	errNotFinalized = &admin.Error{Code: admin.CodeRefused, Detail: &admin.Detail{Reason: admin.ReasonNotFinalized}}
+	errUnknownField = &admin.Error{Code: admin.CodeInvalidRequest, Message: `body: json: unknown field "mirror_epoch"`}
+)
+
 // Either the mirror's demotion or the deletion succeeds, in whichever order their requests arrive.
 func TestDeletionExcludesDemotion(t *testing.T) {
-	for _, when := range []string{"before the read", "after the read", "before the deletion"} {
-		w, c := newMirroredEnv(t, v1alpha1.Mirror{CreateStreams: true}, newStream(withDeletePolicy))
-		w.reconcile("orders")
-		demoted := false
-		demote := func() { demoted = c.demoteTo("west") || demoted }
-		switch when {
-		case "before the read":
-			demote()
-		case "after the read":
-			c.afterRead = demote
-		default:
-			c.beforeDelete = demote
+	for brokers, conditionErr := range map[string]error{"current": nil, "unfinalized": errNotFinalized, "0.4.0": errUnknownField} {
+		for _, when := range []string{"before the read", "after the read", "before the deletion"} {
+			w, c := newMirroredEnv(t, v1alpha1.Mirror{CreateStreams: true}, newStream(withDeletePolicy))
+			w.reconcile("orders")
+			c.conditionErr = conditionErr
+			demoted := false
+			demote := func() { demoted = c.demoteTo("west") || demoted }
+			switch when {
+			case "before the read":
+				demote()
+			case "after the read":
+				c.afterRead = demote
+			default:
+				c.beforeDelete = demote
+			}
+			w.remove(w.stream("orders"))
+			w.reconcile("orders")
+			w.reconcile("orders")
+			if exists := c.orders(t) != nil; exists != demoted || !w.isDeleted("orders") {
+				t.Errorf("demotion %s on %s brokers: got stream exists = %t and FelixStream deleted = %t, want %t and true",
+					when, brokers, exists, w.isDeleted("orders"), demoted)
+			}
 		}
-		w.remove(w.stream("orders"))
-		w.reconcile("orders")
-		w.reconcile("orders")
-		if exists := c.orders(t) != nil; exists != demoted || !w.isDeleted("orders") {
-			t.Errorf("demotion %s: got stream exists = %t and FelixStream deleted = %t, want %t and true", when, exists, w.isDeleted("orders"), demoted)
-		}
+	}
+}
+
+func TestDeletionIsRepeatedAfterAChangeOfRole(t *testing.T) {
+	w, c := newMirroredEnv(t, v1alpha1.Mirror{CreateStreams: true}, newStream(withDeletePolicy))
+	w.reconcile("orders")
+	c.beforeDelete = func() { c.role = admin.Mirror{Epoch: 3, Turn: 2, Peer: "west"} } // a switch was aborted
+	w.remove(w.stream("orders"))
+	w.reconcile("orders")
+	w.reconcile("orders")
+	if exists := c.orders(t) != nil; exists || !w.isDeleted("orders") {
+		t.Errorf("deletion: got stream exists = %t and FelixStream deleted = %t, want false and true", exists, w.isDeleted("orders"))
 	}
 }
 
@@ -200,16 +228,16 @@ func TestPostgresStreamIsDeletedWithoutADemotion(t *testing.T) {
 	}
 }
 
-func TestMirroredStreamIsDeleted(t *testing.T) {
+func TestMirroredStreamIsDeletedBeforeVersion9(t *testing.T) {
 	for name, demoteErr := range map[string]error{
 		"with standbys":    nil,
-		"before version 8": &admin.Error{Code: admin.CodeRefused, Detail: &admin.Detail{Reason: "not_finalized"}},
+		"before version 8": errNotFinalized,
 		"on old brokers":   &admin.Error{Code: admin.CodeNotFound, Message: "no such path: /v1/standbys"},
 	} {
 		w, c := newMirroredEnv(t, v1alpha1.Mirror{CreateStreams: true}, newStream(withDeletePolicy))
 		w.reconcile("orders")
 		w.remove(w.stream("orders"))
-		c.demoteErr, c.deleteErr = demoteErr, &admin.Error{Code: admin.CodeShardUnavailable}
+		c.conditionErr, c.demoteErr, c.deleteErr = errUnknownField, demoteErr, &admin.Error{Code: admin.CodeShardUnavailable}
 		w.reconcile("orders")
 		c.deleteErr = nil
 		w.reconcile("orders")
@@ -219,17 +247,16 @@ func TestMirroredStreamIsDeleted(t *testing.T) {
 	}
 }
 
-// The tombstone of a stream that a failover promoted keeps the mirror from copying a returning source. A demotion would
-// erase that, and no switch can begin while the source is lost.
-func TestDeletionAfterFailover(t *testing.T) {
-	for healthy, want := range map[metav1.ConditionStatus]bool{metav1.ConditionTrue: true, metav1.ConditionFalse: false} {
-		s := &snapshot{now: noon, stream: newStream(deleted(v1alpha1.StreamDelete, 0)), broker: newBroker()}
-		s.broker.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionMirrorHealthy, Status: healthy}}
-		s.actual = clusterStream(s.stream)
-		s.actual.Mirror = admin.Mirror{Peer: "east", Turn: 1, Forced: true, Reason: admin.RoleFailover}
-		if d := decideDeletion(s); d.call != callDelete || (d.fence != nil) != want {
-			t.Errorf("decideDeletion with MirrorHealthy %s = call %d after demotion %+v, want a deletion and a demotion = %t", healthy, d.call, d.fence, want)
-		}
+// A demotion would erase the reason, from which the tombstone learns to reject a returning source.
+func TestFailedDeletionLeavesTheRole(t *testing.T) {
+	w, c := newMirroredEnv(t, v1alpha1.Mirror{CreateStreams: true}, newStream(withDeletePolicy))
+	w.reconcile("orders")
+	want := admin.Mirror{Epoch: 3, Peer: "east", Turn: 1, Forced: true, Reason: admin.RoleFailover}
+	c.role, c.deleteErr = want, &admin.Error{Code: admin.CodeShardUnavailable}
+	w.remove(w.stream("orders"))
+	w.reconcile("orders")
+	if c.role != want {
+		t.Errorf("role after a failed deletion: got %+v, want %+v", c.role, want)
 	}
 }
 

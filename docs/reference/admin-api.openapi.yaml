@@ -1717,6 +1717,10 @@ components:
         compaction:
           description: Expected compaction settings. Not checked if unset.
           $ref: '#/components/schemas/Compaction'
+        mirror_epoch:
+          description: Expected mirror epoch, which is 0 for a stream that never had a role. Not checked if unset. It requires format version 9.
+          type: integer
+          format: uint64
     StreamList:
       description: One page of streams, ordered by tenant, namespace and name unless the request specifies a sort.
       type: object
@@ -1989,7 +1993,7 @@ components:
           description: Whether to copy the source even if a stream that replaced it in a failover was deleted.
           type: boolean
         source_created_at:
-          description: Creation time of the source. A source that is older than such a deletion is rejected, unless resync is set.
+          description: Creation time of the source. A source that is older than such a deletion is rejected, unless resync is set or its turn has reached that of the deleted stream.
           type: string
           format: date-time
     StandbyUpdate:

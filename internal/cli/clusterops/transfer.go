@@ -25,7 +25,7 @@ func TransferAndPin(group uint32, to string, pinned *bool) Request {
 		err := c.PinLeader(ctx, group, to, id)
 		*pinned = err == nil
 		// An older broker reports the unknown route as not found. For an unknown group, the transfer returns that error again.
-		if e, ok := errors.AsType[*admin.Error](err); ok && (e.Code == admin.CodeNotFound || e.Detail != nil && e.Detail.Reason == "not_finalized") {
+		if e, ok := errors.AsType[*admin.Error](err); ok && (e.Code == admin.CodeNotFound || e.Detail != nil && e.Detail.Reason == admin.ReasonNotFinalized) {
 			return c.TransferLeader(ctx, group, to, id)
 		}
 		return err

@@ -89,7 +89,7 @@ func TestClusterSteeringCommands(t *testing.T) {
 
 func TestTransferWarnsIfItCannotPin(t *testing.T) {
 	for _, refusal := range []*admin.Error{
-		{Code: admin.CodeRefused, Retry: admin.RetryFatal, Detail: &admin.Detail{Reason: "not_finalized"}},
+		{Code: admin.CodeRefused, Retry: admin.RetryFatal, Detail: &admin.Detail{Reason: admin.ReasonNotFinalized}},
 		{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Message: "no such path"},
 	} {
 		f := newFakeAdmin(t, healthyCluster())

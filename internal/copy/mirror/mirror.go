@@ -19,14 +19,9 @@ import (
 // listTimeout limits a request for stream descriptions.
 const listTimeout = 15 * time.Second
 
-const reasonNotFinalized = "not_finalized"
-
 var (
 	errSameCluster          = errors.New("the source and the target are the same cluster; --source must name the other cluster")
 	errDeletedAfterFailover = errors.New("the stream was deleted here after a failover; to discard its records in the other cluster too, delete it in the other cluster; otherwise bring its old records back with 'felix mirror resync'")
-
-	errDeletedBetweenFailovers = errors.New("the stream was deleted here after a failover, but the source was promoted by force too; " +
-		"if the other cluster is production, bring its old records back with 'felix mirror resync'")
 )
 
 // Mirror connects a target cluster to its source. Its fields must not change while it is in use.
@@ -181,8 +176,6 @@ func (m *Mirror) createStandby(ctx context.Context, src *admin.Stream, resync bo
 	}
 	st, err := m.Target.CreateStandby(ctx, req)
 	switch {
-	case hasReason(err, admin.ReasonSuperseded) && src.Mirror.Forced: // the source may have become production since
-		return pair{src: src}, errDeletedBetweenFailovers
 	case hasReason(err, admin.ReasonSuperseded):
 		return pair{src: src}, errDeletedAfterFailover
 	case err != nil:
@@ -235,5 +228,5 @@ func (m *Mirror) updateRole(ctx context.Context, dst *admin.Stream, update admin
 
 // lacksReasons reports whether err shows that a broker's release or format version cannot store the reason of a role.
 func lacksReasons(err error) bool {
-	return hasReason(err, reasonNotFinalized) || hasCode(err, admin.CodeInvalidRequest) && oldbroker.RejectsField(err.Error(), "role_reason")
+	return hasReason(err, admin.ReasonNotFinalized) || hasCode(err, admin.CodeInvalidRequest) && oldbroker.RejectsField(err.Error(), "role_reason")
 }

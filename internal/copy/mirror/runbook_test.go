@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -326,7 +325,7 @@ func TestDrillWaitsForEveryStandbyThatCanJoin(t *testing.T) {
 	})
 }
 
-func TestSecondFailoverIsNotAdvisedToBeDeleted(t *testing.T) {
+func TestStreamThatALaterFailoverPromotedIsCopied(t *testing.T) {
 	withRegions(t, func(t *testing.T, east, west *region) {
 		west.copyOnce(east)
 		west.mustRun(east, Runbook.Force, "")
@@ -336,8 +335,8 @@ func TestSecondFailoverIsNotAdvisedToBeDeleted(t *testing.T) {
 		east.mustRun(west, Runbook.Force, "")
 		p, err := west.mirrorOf(east).describePair(t.Context(), ordersName)
 		testkit.Must(t, err)
-		if _, err := west.mirrorOf(east).copySettings(t.Context(), p); !errors.Is(err, errDeletedBetweenFailovers) {
-			t.Errorf("copy the promoted stream: got %v, want %v", err, errDeletedBetweenFailovers)
+		if p, err = west.mirrorOf(east).copySettings(t.Context(), p); err != nil || !decide(p).copies {
+			t.Errorf("copy the promoted stream: got %+v and error %v, want a standby that follows it", decide(p), err)
 		}
 	})
 }

@@ -74,6 +74,7 @@ const (
 	KafkaRouting
 	Cordons
 	RoleReasons
+	RoleConditions
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -122,6 +123,7 @@ var table = [...]struct {
 	KafkaRouting:      {"the routings murmur2 and crc32", 9},
 	Cordons:           {"cordoned brokers", 9},
 	RoleReasons:       {"failover drills and aborted switches", 9},
+	RoleConditions:    {"preconditions on the role of a stream", 9},
 	Test:              {"the test capability", testVersion},
 }
 
