@@ -67,18 +67,22 @@ func deletionCondition(s *snapshot) admin.StreamCondition {
 // needed. The brokers accept only one of two demotions, so a mirror cannot demote the stream afterwards.
 func deletionFence(s *snapshot) *admin.DemoteRequest {
 	st := s.actual
-	mirrored := s.broker.Spec.Mirror != nil || s.broker.Spec.MirrorAccess != nil || st.Mirror.Peer != ""
 	// Deleting a Postgres standby would leave its state in the database, and a switch copies none of its records.
-	if !mirrored || st.Mirror.Standby || st.Restore.Pending || st.Spec.Durability == string(v1alpha1.DurabilityPostgres) {
+	if !mayBeMirrored(s) || st.Mirror.Standby || st.Restore.Pending || st.Spec.Durability == string(v1alpha1.DurabilityPostgres) {
 		return nil
 	}
 	return &admin.DemoteRequest{Incarnation: st.Incarnation, Epoch: st.Mirror.Epoch, Successor: deletionID(st), Force: true}
 }
 
+// mayBeMirrored reports whether the cluster is configured for a mirror, or the stream is known to have a peer.
+func mayBeMirrored(s *snapshot) bool {
+	return s.broker.Spec.Mirror != nil || s.broker.Spec.MirrorAccess != nil || s.actual != nil && s.actual.Mirror.Peer != ""
+}
+
 // fenceNotice returns the end of the message for an abandoned deletion. The stream may be unreadable by then, so it is
 // unknown whether an earlier reconcile has demoted it.
 func fenceNotice(s *snapshot) string {
-	if wireName(s.stream).IsCache() {
+	if wireName(s.stream).IsCache() || !mayBeMirrored(s) {
 		return ""
 	}
 	return "; if the stream is now read-only, delete it with 'felix stream delete', or keep it with 'felix mirror promote --force'"
