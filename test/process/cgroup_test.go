@@ -7,22 +7,26 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 )
 
-// cgroupVariable names a directory in which to create memory cgroups, such as a delegated cgroup v2 subtree.
+// cgroupVariable names a directory in which to create cgroups, such as a delegated cgroup v2 subtree.
 const cgroupVariable = "FELIX_CGROUP_PARENT"
+
+// cgroup is the directory of a cgroup.
+type cgroup struct{ dir string }
 
 // memoryCgroup is a cgroup with a memory limit and no swap.
 type memoryCgroup struct {
-	dir    string
+	cgroup
 	events string // name of the file that counts OOM kills
 }
 
-// cgroupParent returns the directory for new memory cgroups, which is as close to the test's own cgroup as possible.
-func cgroupParent(t *testing.T) string {
+// cgroupParent returns the directory for a controller's new cgroups, which is as close to the test's own cgroup as possible.
+func cgroupParent(t *testing.T, controller string) string {
 	t.Helper()
 	if dir := os.Getenv(cgroupVariable); dir != "" {
 		return dir
@@ -34,31 +38,36 @@ func cgroupParent(t *testing.T) string {
 	unified := "/"
 	for line := range strings.Lines(string(text)) {
 		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
-		switch controllers, path, _ := strings.Cut(rest, ":"); controllers {
-		case "memory":
-			return filepath.Join("/sys/fs/cgroup/memory", path)
-		case "":
+		switch controllers, path, _ := strings.Cut(rest, ":"); {
+		case slices.Contains(strings.Split(controllers, ","), controller):
+			return filepath.Join("/sys/fs/cgroup", controller, path)
+		case controllers == "":
 			unified = filepath.Dir(path) // in v2, a cgroup with processes cannot limit children
 		}
 	}
 	return filepath.Join("/sys/fs/cgroup", unified)
 }
 
-// newMemoryCgroup creates a cgroup that is removed when the test ends. Its processes must have exited by then.
-func newMemoryCgroup(t *testing.T, limit int64) *memoryCgroup {
+// newCgroup creates a cgroup that is removed when the test ends. Its processes must have exited by then.
+func newCgroup(t *testing.T, controller string) cgroup {
 	t.Helper()
-	dir, err := os.MkdirTemp(cgroupParent(t), "felix-test-")
+	dir, err := os.MkdirTemp(cgroupParent(t, controller), "felix-test-")
 	if err != nil {
-		t.Fatalf("create a memory cgroup: %v; run as root, or set %s to a writable cgroup", err, cgroupVariable)
+		t.Fatalf("create a %s cgroup: %v; run as root, or set %s to a writable cgroup", controller, err, cgroupVariable)
 	}
 	t.Cleanup(func() {
 		if err := os.Remove(dir); err != nil {
 			t.Error(err)
 		}
 	})
+	return cgroup{dir}
+}
+
+func newMemoryCgroup(t *testing.T, limit int64) *memoryCgroup {
+	t.Helper()
 	bytes := strconv.FormatInt(limit, 10)
-	g, limitFile, swapFile, swap := &memoryCgroup{dir, "memory.events"}, "memory.max", "memory.swap.max", "0"
-	if _, err := os.Stat(filepath.Join(dir, "memory.limit_in_bytes")); err == nil {
+	g, limitFile, swapFile, swap := &memoryCgroup{newCgroup(t, "memory"), "memory.events"}, "memory.max", "memory.swap.max", "0"
+	if _, err := os.Stat(filepath.Join(g.dir, "memory.limit_in_bytes")); err == nil {
 		g.events, limitFile, swapFile, swap = "memory.oom_control", "memory.limit_in_bytes", "memory.memsw.limit_in_bytes", bytes
 	}
 	if err := g.write(limitFile, bytes); err != nil {
@@ -70,7 +79,7 @@ func newMemoryCgroup(t *testing.T, limit int64) *memoryCgroup {
 	return g
 }
 
-func (g *memoryCgroup) write(file, value string) error {
+func (g cgroup) write(file, value string) error {
 	f, err := os.OpenFile(filepath.Join(g.dir, file), os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -79,8 +88,24 @@ func (g *memoryCgroup) write(file, value string) error {
 	return errors.Join(err, f.Close())
 }
 
+// limitCPU sets the CPU limit in thousandths of a core, over the 100 ms period that Kubernetes uses. 0 removes the limit.
+func (g cgroup) limitCPU(t *testing.T, millicores int) {
+	t.Helper()
+	v1, v2 := "-1", "max"
+	if millicores > 0 {
+		v1, v2 = strconv.Itoa(100*millicores), strconv.Itoa(100*millicores)
+	}
+	err := g.write("cpu.cfs_quota_us", v1)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = g.write("cpu.max", v2)
+	}
+	if err != nil {
+		t.Fatalf("limit the cgroup's CPU: %v; set %s to a cgroup that enables the cpu controller", err, cgroupVariable)
+	}
+}
+
 // launcher returns a command that runs its further arguments in the cgroup.
-func (g *memoryCgroup) launcher() []string {
+func (g cgroup) launcher() []string {
 	return []string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, filepath.Join(g.dir, "cgroup.procs")}
 }
 

@@ -8,6 +8,7 @@
 //	TestFollowerFarBehind                                          the peak memory of a process
 //	TestPostgresLifecycle                                          a PostgreSQL server
 //	Test*UnderMemoryLimit                                          cgroups, in the suites memory, stalled and ageing
+//	TestClusterUnderCPULimit                                       cgroups, in the suite throttled
 //
 // The tests need the build tag chaos: run `make test-chaos`. Package chaoskit lists their invariants and further variables.
 //

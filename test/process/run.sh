@@ -3,11 +3,12 @@
 # suite: memory soak 20 Overload in 512 MiB cgroups (OVERLOAD_FOR=25s)
 # suite: stalled soak 30 Stalled subscribers of every protocol in a 512 MiB cgroup (STALLED=6000, CASES=regexp)
 # suite: ageing soak 45 State at its limits in 512 MiB cgroups (OMIT lists the steps to skip, by default four slow ones)
+# suite: throttled soak 15 Elections and throughput of three brokers with a tenth of a core each (THROTTLED_FOR=30s, MILLICORES=100)
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
 if [ -n "${FELIX_SOAK:-}" ]; then
-	: "${OVERLOAD_FOR:=2m}" "${OMIT=}"
+	: "${OVERLOAD_FOR:=2m}" "${THROTTLED_FOR:=5m}" "${OMIT=}"
 	[ "$SUITE" != chaos ] || export CHAOS_FOR=${CHAOS_FOR:-20m}
 fi
 if [ -z "${FELIX_BINARY:-}" ]; then
@@ -32,6 +33,7 @@ chaos)
 	;;
 memory) FELIX_OVERLOAD_FOR=${OVERLOAD_FOR:-25s} run -timeout 19m -run TestOverloadUnderMemoryLimit "$@" ;;
 stalled) FELIX_STALLED_SUBSCRIBERS=${STALLED:-6000} run -timeout 29m -run "TestStalledSubscribersUnderMemoryLimit/(${CASES:-.})" "$@" ;;
+throttled) FELIX_THROTTLED_FOR=${THROTTLED_FOR:-30s} FELIX_MILLICORES=${MILLICORES:-100} run -timeout 14m -run TestClusterUnderCPULimit "$@" ;;
 ageing)
 	hack/need.sh postgres
 	FELIX_AGEING=1 FELIX_AGEING_OMIT=${OMIT-removed brokers,term history,tombstones,shard additions} \
