@@ -213,7 +213,9 @@ func (m *member) openForwarding() error {
 		return err
 	}
 	m.peers.Handle(peer.KindForward, func(ctx context.Context, c *peer.Conn) { receiver.Serve(ctx, c) })
-	m.forwarder, err = route.NewForwarder(route.Config{Self: m.self.Node, Table: b.streams, Dial: m.dialer(peer.KindForward), Metrics: b.metrics, Log: b.log})
+	m.forwarder, err = route.NewForwarder(route.Config{
+		Self: m.self.Node, Table: b.streams, Dial: m.dialer(peer.KindForward), Grace: m.node.Grace, Metrics: b.metrics, Log: b.log,
+	})
 	return err
 }
 

@@ -115,7 +115,7 @@ func (n *peerMonitor) poll(ctx context.Context, node string, a *peerPoller) {
 			timer.Reset(jittered(t.Exchange))
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, t.Call)
+		call, cancel := context.WithTimeout(ctx, t.Call+n.c.cfg.Node.Grace(node))
 		err := n.c.exchangeReports(call, node)
 		cancel()
 		switch {

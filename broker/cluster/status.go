@@ -121,16 +121,17 @@ func (c *Cluster) exchangeAll(ctx context.Context) {
 }
 
 // exchangeWithEach exchanges status reports with the given brokers, except this one. It calls failed concurrently,
-// but not after ctx has ended, because the caller's cancellation or deadline is no failure of a peer.
+// but not after ctx has ended, because the caller's cancellation or deadline is no failure of a peer. The timeout
+// grows while either broker lacks CPU.
 func (c *Cluster) exchangeWithEach(ctx context.Context, brokers []catalog.Broker, timeout time.Duration, failed func(i int, err error)) {
-	call, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	var wg sync.WaitGroup
 	for i, b := range brokers {
 		if b.NodeID == c.cfg.Self.Node {
 			continue
 		}
 		wg.Go(func() {
+			call, cancel := context.WithTimeout(ctx, timeout+c.cfg.Node.Grace(b.NodeID))
+			defer cancel()
 			if err := c.exchangeReports(call, b.NodeID); err != nil && !sleep.Abandoned(ctx) {
 				failed(i, err)
 			}

@@ -22,9 +22,10 @@ const MaxEntryBytes = 17 << 20
 // QuarantineName is the default name of the directory for diverged replicas.
 const QuarantineName = "diverged"
 
-// Timings are the Raft timeouts of all of a node's groups. A zero field uses the default in brackets.
+// Timings are the Raft timeouts of all of a node's groups. A zero field uses the default in brackets. A broker that
+// lacks CPU extends them; see Node.Grace.
 type Timings struct {
-	Heartbeat time.Duration // a follower starts an election after this long without leader contact [500 ms]
+	Heartbeat time.Duration // a follower starts an election after 1.5 times this long without leader contact [500 ms]
 	Election  time.Duration // a candidate retries an undecided election after this long [500 ms]
 	Lease     time.Duration // a leader steps down after this long without contact with a majority [500 ms, at most Heartbeat]
 	Commit    time.Duration // interval at which an idle leader sends its commit index [1 s]

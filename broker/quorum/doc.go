@@ -33,6 +33,8 @@
 //   - A replica follows or votes for a server only if that server's history includes the replica's committed
 //     entries. A replica that conflicts with a majority withdraws, and the next Open quarantines its data.
 //     See docs/internals/divergence.md.
+//   - Timeouts only decide when to suspect a failure, and grow while a broker runs late. See grace.go. No read
+//     or write relies on a lease.
 //   - A learner never starts an election. A voter starts one only after winning a pre-vote or on its leader's
 //     request.
 //   - Open returns a *DamagedError for corrupt state and changes nothing. raft panics if it cannot write its

@@ -44,7 +44,7 @@ type Group struct {
 	snapshotSem     chan struct{} // semaphore held during a snapshot or compaction
 	snapshotFailed  atomic.Bool   // the result of SnapshotsFail
 	lastSnapshotAt  time.Time     // start of the last automatic snapshot or compaction; used only by the ticker
-	election        electionTrigger
+	detector        failureDetector
 
 	confirmations confirmations
 

@@ -27,7 +27,7 @@ func (h *heartbeat) rpc() raft.RPC {
 func (n *Node) handleHeartbeats(c *inbound, f frame) {
 	d := codec.Decoder{Rest: f.body}
 	body := make([]byte, 0, 2*len(f.body))
-	now := time.Now()
+	now, admitted := time.Now(), false
 	for count := 0; len(d.Rest) > 0; count++ {
 		id, term := d.Uvarint(), d.Uvarint()
 		if d.Failed || id > maxGroupID || count > maxHeartbeats {
@@ -43,6 +43,7 @@ func (n *Node) handleHeartbeats(c *inbound, f frame) {
 			body = codec.AppendUvarints(body, id, term, 0, 0, flagUnverified|flagRetry)
 			continue
 		}
+		admitted = true
 		current := g.raft.CurrentTerm()
 		if term >= current {
 			g.inbox.putHeartbeat(&heartbeat{conn: c, term: term, received: now})
@@ -50,6 +51,10 @@ func (n *Node) handleHeartbeats(c *inbound, f frame) {
 		// A heartbeat with a new term is not acknowledged until raft's main loop has stored that term.
 		flags := flagIf(term == current, flagSuccess) | flagIf(term > current, flagRetry)
 		body = codec.AppendUvarints(body, id, term, current, g.raft.LastIndex(), flags)
+	}
+	if admitted {
+		l := n.linkTo(c.from)
+		l.observeHeartbeat(&l.lastHeartbeatAt, now)
 	}
 	c.respond(f, frameOK, body)
 }

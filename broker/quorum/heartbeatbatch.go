@@ -43,7 +43,7 @@ type heartbeatResponse struct {
 func (t Timings) tickInterval() time.Duration { return t.Heartbeat / 3 }
 
 // maxResponseAge is the maximum age of a cached response given to raft. A leader that receives no responses
-// steps down after this time plus one lease.
+// steps down after this time plus one lease and the grace period.
 func (t Timings) maxResponseAge() time.Duration { return max(t.Lease, t.tickInterval()*3/2) }
 
 // heartbeatRPCTimeout is the time after which a heartbeat or history request fails. It is at least twice the lease.
@@ -77,7 +77,7 @@ func (b *heartbeatBatcher) send(group uint32, term uint64, owner leaderChecker, 
 		return heartbeatResponse{err: ErrClosed}
 	}
 	sleep.Wake(b.wake)
-	timer := time.NewTimer(timings.tickInterval() + timings.heartbeatRPCTimeout())
+	timer := time.NewTimer(timings.tickInterval() + timings.heartbeatRPCTimeout() + b.link.grace())
 	defer timer.Stop()
 	select {
 	case <-next:
@@ -114,9 +114,11 @@ func (b *heartbeatBatcher) loop() {
 
 // waitForTick waits for the node's next tick. All periodic work shares these ticks, so that an idle process
 // sleeps between them. It returns false when the node closes.
-func (n *Node) waitForTick() bool {
+func (n *Node) waitForTick() bool { return sleep.For(n.ctx, n.untilTick()) == nil }
+
+func (n *Node) untilTick() time.Duration {
 	interval := n.cfg.Timings.tickInterval()
-	return sleep.For(n.ctx, interval-time.Since(n.startedAt)%interval) == nil
+	return interval - time.Since(n.startedAt)%interval
 }
 
 // flush sends a frame. It returns false if no group needs a heartbeat.
@@ -139,9 +141,10 @@ func (b *heartbeatBatcher) encodeDue(now time.Time) []byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	fresh := b.link.node.cfg.Timings.maxResponseAge()
+	abandoned := b.link.node.cfg.Timings.Heartbeat + b.link.grace()
 	var body []byte
 	for group, h := range b.groups {
-		if !h.leader.leads(h.term) || h.ready == nil && now.Sub(h.requestedAt) > b.link.node.cfg.Timings.Heartbeat {
+		if !h.leader.leads(h.term) || h.ready == nil && now.Sub(h.requestedAt) > abandoned {
 			if h.ready != nil {
 				close(h.ready)
 			}
@@ -160,6 +163,9 @@ func (b *heartbeatBatcher) encodeDue(now time.Time) []byte {
 // handleResponse passes the response to a heartbeat frame, sent at the given time, to each group. A lost frame is
 // reported only to the callers that were already waiting, because the next frame may succeed.
 func (b *heartbeatBatcher) handleResponse(sent time.Time, body []byte, err error) {
+	if err == nil {
+		b.link.observeHeartbeat(&b.link.lastResponseAt, time.Now())
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for d := (codec.Decoder{Rest: body}); err == nil && len(d.Rest) > 0; {

@@ -23,6 +23,11 @@ type link struct {
 	heartbeats heartbeatBatcher
 	// loadSlots has a value for each large request that was read from the log and is not yet written to the connection.
 	loadSlots chan struct{}
+
+	// lastHeartbeatAt and lastResponseAt are the arrivals of the server's last heartbeat frame and of its last response
+	// to one, in nanoseconds since Node.startedAt.
+	lastHeartbeatAt, lastResponseAt atomic.Int64
+	lateHeartbeats                  graceMeter
 }
 
 func newLink(n *Node, to Server) *link {
@@ -67,7 +72,8 @@ func parseTarget(s string) (kind connKind, to, from string, err error) {
 
 // dialPeer opens a connection and waits for the acceptor's hello.
 func (n *Node) dialPeer(to Server, kind connKind) (*frameConn, error) {
-	ctx, cancel := context.WithTimeout(n.ctx, dialTimeout)
+	timeout := dialTimeout + n.Grace(to.Node)
+	ctx, cancel := context.WithTimeout(n.ctx, timeout)
 	defer cancel()
 	conn, err := n.dialer.Dial(ctx, to.Node, peer.KindRaft, formatTarget(kind, to, n.cfg.Self)+formatHistoryOffer(n.processID))
 	if err != nil {
@@ -78,7 +84,7 @@ func (n *Node) dialPeer(to Server, kind connKind) (*frameConn, error) {
 		c.close()
 		return nil, ErrClosed
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(dialTimeout)) // if setting the deadline fails, the read fails too
+	_ = conn.SetReadDeadline(time.Now().Add(timeout)) // if setting the deadline fails, the read fails too
 	hello, err := c.read()
 	_ = conn.SetReadDeadline(time.Time{})
 	if err == nil && (hello.kind != frameHello || len(hello.body) > 0) {

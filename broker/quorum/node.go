@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/base/iolock"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // Node runs this broker's replicas of all groups. It is safe for concurrent use.
@@ -27,6 +28,8 @@ type Node struct {
 
 	startedAt  time.Time
 	watchClock atomic.Int64    // the watchdogs' time in nanoseconds, which excludes process pauses
+	tickDue    atomic.Int64    // when tickLoop should wake next, in nanoseconds since startedAt; 0 before it starts
+	lateTicks  graceMeter      // the grace period for the delays of tickLoop
 	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
 	inbound    inboundConns
@@ -146,17 +149,18 @@ func (n *Node) openGroups() []*Group {
 	return list
 }
 
-// tickLoop runs every group's periodic work: the watchdog, the election trigger, flushing the commit index,
-// proposal timeouts, snapshots and deferred compaction.
+// tickLoop runs every group's periodic work: the watchdog, the failure detector, flushing the commit index,
+// proposal timeouts, snapshots and deferred compaction. It also wakes for a failure detector's deadline between ticks.
 func (n *Node) tickLoop() {
 	last := n.startedAt
-	for n.waitForTick() {
+	for wait := n.untilTick(); n.sleepMeasured(wait); {
 		now := time.Now()
+		wait = noDeadline
 		n.advanceClock(now.Sub(last))
 		last = now
 		for _, g := range n.openGroups() {
 			g.watchdog.check(now)
-			g.checkLeaderContact(now)
+			wait = min(wait, g.detectFailure(now))
 			g.commitFile.flushSoon(now)
 			g.proposals.expire(now.Add(-n.cfg.ProposeTimeout))
 			entries, bytes := g.log.sinceSnapshot()
@@ -166,7 +170,17 @@ func (n *Node) tickLoop() {
 				g.compactSoon()
 			}
 		}
+		wait = min(wait, n.untilTick())
 	}
+}
+
+// sleepMeasured records how late tickLoop has finished its previous round, and then sleeps. It returns false when the
+// node closes.
+func (n *Node) sleepMeasured(wait time.Duration) bool {
+	now := time.Now()
+	n.lateTicks.raise(n.overdueGrace(now), now)
+	n.tickDue.Store(int64(now.Sub(n.startedAt) + wait))
+	return sleep.For(n.ctx, wait) == nil
 }
 
 // advanceClock adds the time between two ticks to the watchdogs' clock. A much longer gap than expected means

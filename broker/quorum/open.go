@@ -220,7 +220,7 @@ func (g *Group) startRaft() (err error) {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(g.n.self)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.CommitTimeout = t.Heartbeat, t.Election, t.Commit
-	c.LeaderLeaseTimeout = min(t.Lease, t.loweredHeartbeat())
+	c.LeaderLeaseTimeout = t.Lease
 	c.MaxAppendEntries, c.BatchApplyCh = maxAppendEntries, true
 	c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = neverInterval, math.MaxUint64, 1 // logStore.compact decides which entries to retain
 	c.ShutdownOnRemove = false
@@ -239,6 +239,7 @@ func (g *Group) startRaft() (err error) {
 	if g.raft, err = raft.NewRaft(c, g.fsm, g.log, g.stable, g.snaps, g.trans); err != nil {
 		return fmt.Errorf("quorum: group %d: %w", g.id, err)
 	}
+	g.setRole(roleLeaderless, g.n.ownGrace(time.Now()))
 	return nil
 }
 

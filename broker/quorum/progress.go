@@ -16,8 +16,10 @@ type progress struct {
 type follower struct {
 	term        uint64 // the leader term to which the other fields apply
 	match       uint64
-	sentCommit  uint64 // highest commit index sent to the follower
-	lastContact time.Time
+	sentCommit  uint64    // highest commit index sent to the follower
+	lastContact time.Time // when the follower last acknowledged an append
+
+	lastHeartbeat time.Time // when raft last received the follower's response to a heartbeat
 
 	sessionID     uint64    // the follower's Group.sessionID; 0 before a history check
 	lastConfirmAt time.Time // when confirmDivergence was last started for this follower
@@ -26,6 +28,10 @@ type follower struct {
 
 func (p *progress) recordMatch(id raft.ServerID, term, match uint64) {
 	p.update(id, term, func(f *follower) { f.match, f.lastContact = max(f.match, match), time.Now() })
+}
+
+func (p *progress) recordHeartbeat(id raft.ServerID, term uint64) {
+	p.update(id, term, func(f *follower) { f.lastHeartbeat = time.Now() })
 }
 
 func (p *progress) recordSentCommit(id raft.ServerID, term, commit uint64) {

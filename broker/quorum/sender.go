@@ -61,7 +61,7 @@ type call struct {
 	progress func() // called for each progress frame; may be nil
 }
 
-// connection returns the sender's connection. If there is none, it dials and waits up to timeout.
+// connection returns the sender's connection. If there is none, it dials and waits up to timeout plus the grace period.
 func (l *peerSender) connection(timeout time.Duration) (*frameConn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -80,7 +80,7 @@ func (l *peerSender) connection(timeout time.Duration) (*frameConn, error) {
 	}
 	attempt := l.dialing
 	l.mu.Unlock()
-	timer := time.NewTimer(timeout)
+	timer := time.NewTimer(timeout + l.link.grace())
 	select {
 	case <-attempt:
 	case <-timer.C:
@@ -178,7 +178,7 @@ func (l *peerSender) dropIfUnresponsive() {
 	l.mu.Lock()
 	c, since := l.conn, l.waitingSince
 	l.mu.Unlock()
-	if c == nil || since.IsZero() || time.Since(since) < l.link.node.cfg.Timings.silenceLimit() {
+	if c == nil || since.IsZero() || time.Since(since) < l.link.node.cfg.Timings.silenceLimit()+l.link.grace() {
 		return
 	}
 	l.dropConn(c, errTimeout)
@@ -243,7 +243,7 @@ func (l *peerSender) roundTrip(timeout time.Duration, kind frameKind, group uint
 	if err != nil {
 		return frame{}, err
 	}
-	timer := time.NewTimer(timeout)
+	timer := time.NewTimer(timeout + l.link.grace())
 	defer timer.Stop()
 	select {
 	case a := <-responses:

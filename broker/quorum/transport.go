@@ -104,6 +104,7 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 			return a.err
 		})
 		if err == nil {
+			t.progress.recordHeartbeat(id, args.Term)
 			*resp = raft.AppendEntriesResponse{
 				RPCHeader: rpcHeader(l.name), Term: a.term, LastLog: a.last,
 				Success: a.flags&flagSuccess != 0, NoRetryBackoff: a.flags&flagNoBackoff != 0,
@@ -205,7 +206,7 @@ func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntr
 
 // awaitResponse waits up to appendTimeout for a request's response and stores it in resp.
 func (t *transport) awaitResponse(sent pendingAppend, resp *raft.AppendEntriesResponse) error {
-	timer := time.NewTimer(appendTimeout)
+	timer := time.NewTimer(appendTimeout + sent.sender.link.grace())
 	defer timer.Stop()
 	select {
 	case a := <-sent.result:

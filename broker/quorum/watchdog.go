@@ -74,12 +74,13 @@ func (w *watchdog) forgetFailure(comp component) {
 	w.publishAndUnlock()
 }
 
-// check marks a component as hung if its current operation has taken longer than Config.AppendTimeout.
+// check marks a component as hung if its current operation has taken longer than Config.AppendTimeout plus
+// the grace period.
 func (w *watchdog) check(now time.Time) {
 	for comp := range numComponents {
 		since := w.since[comp].Load()
 		waited := time.Duration(w.g.n.watchClock.Load() + 1 - since)
-		if since == 0 || waited < w.g.n.cfg.AppendTimeout {
+		if since == 0 || waited < w.g.n.cfg.AppendTimeout+w.g.n.ownGrace(now) {
 			continue
 		}
 		w.mu.Lock()

@@ -33,6 +33,9 @@ type Config struct {
 	SilenceTimeout time.Duration
 	// DialTimeout limits one connection attempt. Defaults to 1 s.
 	DialTimeout time.Duration
+	// Grace, if set, returns the time to add to SilenceTimeout and DialTimeout while this broker or the given one lacks
+	// CPU. It must not block.
+	Grace func(node string) time.Duration
 	// IdleTimeout is how long a connection stays open without publishes. Defaults to 1 min.
 	IdleTimeout time.Duration
 
@@ -85,6 +88,9 @@ func (c *Config) setDefaults() {
 	c.OwnerEntries = cmp.Or(c.OwnerEntries, 32768)
 	c.WindowBytes = cmp.Or(c.WindowBytes, 2<<20)
 	c.WindowEntries = cmp.Or(c.WindowEntries, 2048)
+	if c.Grace == nil {
+		c.Grace = func(string) time.Duration { return 0 }
+	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}

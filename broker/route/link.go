@@ -137,7 +137,7 @@ func (l *link) run(ctx context.Context) {
 }
 
 func (l *link) dial(ctx context.Context) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.f.cfg.DialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.f.cfg.DialTimeout+l.f.cfg.Grace(l.node))
 	defer cancel()
 	return l.f.cfg.Dial(ctx, l.node)
 }

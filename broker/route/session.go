@@ -32,6 +32,7 @@ type session struct {
 	conn          net.Conn
 	startedAt     time.Time
 	lastActivity  atomic.Int64 // time of the last response or partial large write, in nanoseconds after startedAt
+	grace         atomic.Int64 // the latest result of Config.Grace
 	writeDeadline              // used only by the write loop, like the fields below
 	buf           []byte       // encoded frames to write
 	batch         []*entry     // publishes that are being written
@@ -52,6 +53,7 @@ func (p *writeDeadline) extend(conn net.Conn, now time.Time, limit time.Duration
 // serve runs a connection until the connection fails or becomes idle, or ctx ends.
 func (l *link) serve(ctx context.Context, conn net.Conn) error {
 	s := &session{l: l, conn: conn, startedAt: l.f.now()}
+	s.grace.Store(int64(l.f.cfg.Grace(l.node)))
 	l.mu.Lock()
 	l.state, l.backoff, l.retryAt = linkUp, 0, time.Time{}
 	l.busySince = l.f.now()
@@ -76,7 +78,7 @@ func (l *link) serve(ctx context.Context, conn net.Conn) error {
 }
 
 // monitor runs until ctx ends. It pings an owner that has stopped responding, and fails the connection after
-// SilenceTimeout. It also closes an idle connection and fails publishes that have timed out.
+// SilenceTimeout plus the grace period. It also closes an idle connection and fails publishes that have timed out.
 func (s *session) monitor(ctx context.Context, fail context.CancelCauseFunc) {
 	cfg := &s.l.f.cfg
 	tick := time.NewTicker(cfg.SilenceTimeout / 8)
@@ -98,9 +100,10 @@ func (s *session) monitor(ctx context.Context, fail context.CancelCauseFunc) {
 		if lastActivity.Before(busy) {
 			lastActivity = busy
 		}
-		silence := now.Sub(lastActivity)
+		silence, grace := now.Sub(lastActivity), cfg.Grace(l.node)
+		s.grace.Store(int64(grace))
 		switch {
-		case working && silence >= cfg.SilenceTimeout:
+		case working && silence >= cfg.SilenceTimeout+grace:
 			fail(fmt.Errorf("%w for %s", errUnresponsive, silence.Round(time.Millisecond)))
 		case working && silence >= cfg.SilenceTimeout/4:
 			l.mu.Lock()
@@ -199,7 +202,7 @@ func (s *session) flush(last uint64, b []byte) error {
 	s.l.mu.Lock()
 	s.l.lastStartedID = max(s.l.lastStartedID, last)
 	s.l.mu.Unlock()
-	err := s.extend(s.conn, s.l.f.now(), s.l.f.cfg.SilenceTimeout)
+	err := s.extend(s.conn, s.l.f.now(), s.l.f.cfg.SilenceTimeout+time.Duration(s.grace.Load()))
 	if err == nil {
 		_, err = s.conn.Write(b)
 	}

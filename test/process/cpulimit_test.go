@@ -35,7 +35,9 @@ const (
 )
 
 // throttledEvents are the log messages that show why a leader changed.
-var throttledEvents = []string{"heartbeat timeout reached", "failed to contact quorum", "is stuck on this broker;", "peer broker is unreachable"}
+var throttledEvents = []string{
+	"heartbeat timeout reached", "stepping down", "is stuck on this broker;", "peer broker is unreachable", "transferring leadership",
+}
 
 // This benchmark saturates three brokers that have default settings and a CPU limit. It reports elections, throughput
 // and failed publishes, and fails only if a broker exits or an acknowledged record is lost.

@@ -1,0 +1,59 @@
+package quorum
+
+import (
+	"testing"
+	"time"
+
+	"felix.dev/felix/internal/testkit"
+)
+
+func TestGraceRisesWithDelaysAndDecays(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	var m graceMeter
+	start := time.Now()
+	for _, step := range []struct{ at, delay, want time.Duration }{
+		{0, -ms, 0},
+		{0, 100 * ms, 400 * ms},
+		{30 * time.Second, 10 * ms, 200 * ms},
+		{time.Minute, 0, 0},
+		{time.Minute, time.Hour, 5 * time.Second},
+		{90 * time.Second, 700 * ms, 2800 * ms},
+		{time.Hour, 0, 0},
+	} {
+		now := start.Add(step.at)
+		m.raise(fast.graceFor(step.delay), now)
+		if got := m.current(now); got != step.want {
+			t.Errorf("grace after a delay of %v at %v: got %v, want %v", step.delay, step.at, got, step.want)
+		}
+	}
+}
+
+// After a pause, other timers can fire before the ticker has recorded its delay.
+func TestGraceIncludesOverdueTick(t *testing.T) {
+	t.Parallel()
+	n := &Node{cfg: NodeConfig{Timings: fast}, startedAt: time.Now()}
+	n.tickDue.Store(int64(time.Second))
+	if got, want := n.ownGrace(n.startedAt.Add(2*time.Second)), 4*time.Second; got != want {
+		t.Errorf("grace with a tick that is 1 s overdue: got %v, want %v", got, want)
+	}
+}
+
+// An outage must not slow the next failover, and one peer's delays must not excuse another peer.
+func TestGraceIgnoresOutagesAndOtherPeers(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.put("before")
+		late, cut := c.others(leader)[0], c.others(leader)[1]
+		time.Sleep(time.Second)
+		c.stall(400*time.Millisecond, late)
+		c.stall(900*time.Millisecond, cut)
+		if got := leader.node.Grace(late.name); got < 500*time.Millisecond {
+			t.Errorf("grace for the late peer: got %v, want at least 500ms", got)
+		}
+		if got := leader.node.Grace(cut.name); got > 50*time.Millisecond {
+			t.Errorf("grace for the peer that was cut off: got %v, want at most 50ms", got)
+		}
+	})
+}
