@@ -285,3 +285,24 @@ func TestOwnerIsLost(t *testing.T) {
 		})
 	}
 }
+
+// An owner that is silent for longer than SilenceTimeout keeps its connection until the grace period has also passed.
+func TestGraceExtendsSilenceTimeout(t *testing.T) {
+	const silence, grace = time.Second, 3 * time.Second
+	run(t, func(cfg *Config) {
+		cfg.SilenceTimeout, cfg.Grace = silence, func(string) time.Duration { return grace }
+	}, func(t *testing.T, c *cluster) {
+		owner := newReplica(t, &book{})
+		owner.holds()
+		c.leads(shard0, "a", owner, 1)
+		publish := newCall(t, "x").publish(c.nodes["b"].f.Place(shard0))
+		synctest.Wait()
+		begin := time.Now()
+		c.nodes["a"].cut()
+		owner.release(owner.book.append)
+		publish.refused(wire.CodeUnacknowledged, wire.RetryOutcomeUnknown, "")
+		if got := publish.at.Sub(begin); got < silence+grace || got > 2*silence+grace {
+			t.Errorf("time until the publish failed: got %v, want about %v", got, silence+grace)
+		}
+	})
+}

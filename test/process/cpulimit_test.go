@@ -43,7 +43,7 @@ var throttledEvents = []string{
 // and failed publishes, and fails only if a broker exits or an acknowledged record is lost.
 func TestClusterUnderCPULimit(t *testing.T) {
 	if os.Getenv(throttledVariable) == "" {
-		t.Skip("run 'make suite SUITE=throttled', which creates cgroups")
+		t.Skip("run 'make suite NAME=throttled', which creates cgroups")
 	}
 	duration, err := time.ParseDuration(os.Getenv(throttledVariable))
 	testkit.Must(t, err)
