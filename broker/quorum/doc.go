@@ -21,7 +21,7 @@
 //     floor. See floor.go. Otherwise a server votes without consulting its configuration.
 //   - The term and the Raft state change only on raft's main loop.
 //   - ErrNotLeader, ErrStuck, ErrBusy, ErrTooLarge and ErrClosed mean that nothing was appended. Every
-//     proposal completes within NodeConfig.ProposeTimeout.
+//     proposal completes within NodeConfig.ProposeTimeout plus the grace period.
 //   - A leadership transfer has a deadline. After a failed transfer the leader accepts proposals again.
 //   - A state machine receives only committed entries, in order, and each exactly once between Recover and
 //     Close.

@@ -128,7 +128,12 @@ func (b *heartbeatBatcher) flush(now time.Time) bool {
 		return false
 	}
 	_, err := b.link.senders[connControl].start(b.link.node.cfg.Timings.heartbeatRPCTimeout(), frameHeartbeats, 0,
-		&call{done: func(f frame, err error) { b.handleResponse(now, f.body, err) }}, body)
+		&call{done: func(f frame, err error) {
+			if err == nil {
+				b.link.observeHeartbeat(&b.link.lastResponseAt, time.Now())
+			}
+			b.handleResponse(now, f.body, err)
+		}}, body)
 	if err != nil {
 		b.handleResponse(now, nil, err)
 	}
@@ -163,9 +168,6 @@ func (b *heartbeatBatcher) encodeDue(now time.Time) []byte {
 // handleResponse passes the response to a heartbeat frame, sent at the given time, to each group. A lost frame is
 // reported only to the callers that were already waiting, because the next frame may succeed.
 func (b *heartbeatBatcher) handleResponse(sent time.Time, body []byte, err error) {
-	if err == nil {
-		b.link.observeHeartbeat(&b.link.lastResponseAt, time.Now())
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for d := (codec.Decoder{Rest: body}); err == nil && len(d.Rest) > 0; {

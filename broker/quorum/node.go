@@ -162,7 +162,7 @@ func (n *Node) tickLoop() {
 			g.watchdog.check(now)
 			wait = min(wait, g.detectFailure(now))
 			g.commitFile.flushSoon(now)
-			g.proposals.expire(now.Add(-n.cfg.ProposeTimeout))
+			g.proposals.expire(now.Add(-n.cfg.ProposeTimeout - n.ownGrace(now)))
 			entries, bytes := g.log.sinceSnapshot()
 			if n.cfg.snapshotDue(entries, bytes, g.fsm.snapshotCost.Load()) {
 				g.snapshotSoon()

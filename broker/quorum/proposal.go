@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Proposal is a submitted entry. It completes within NodeConfig.ProposeTimeout, with one of three outcomes:
+// Proposal is a submitted entry. It completes within NodeConfig.ProposeTimeout plus the grace period, with
+// one of three outcomes:
 //
 //   - No error: the entry was applied.
 //   - ErrNotLeader, ErrStuck, ErrBusy, ErrTooLarge or ErrClosed: nothing was appended.

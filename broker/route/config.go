@@ -33,8 +33,8 @@ type Config struct {
 	SilenceTimeout time.Duration
 	// DialTimeout limits one connection attempt. Defaults to 1 s.
 	DialTimeout time.Duration
-	// Grace, if set, returns the time to add to SilenceTimeout and DialTimeout while this broker or the given one lacks
-	// CPU. It must not block.
+	// Grace, if set, returns the time to add to SilenceTimeout, DialTimeout and the AnswerTimeout of a forwarded publish
+	// while this broker or the given one lacks CPU. It must not block.
 	Grace func(node string) time.Duration
 	// IdleTimeout is how long a connection stays open without publishes. Defaults to 1 min.
 	IdleTimeout time.Duration

@@ -12,7 +12,7 @@
 // # Invariants
 //
 //   - Every publish receives exactly one response, within Config.AnswerTimeout of first
-//     being held or forwarded.
+//     being held or forwarded, plus Config.Grace.
 //   - An error with a retry class other than outcome_unknown means that nothing was
 //     written. A publish that may have been written is resent only if it is idempotent.
 //   - A shard's batches are never reordered. They are in flight to one destination at a

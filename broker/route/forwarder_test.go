@@ -286,11 +286,13 @@ func TestOwnerIsLost(t *testing.T) {
 	}
 }
 
-// An owner that is silent for longer than SilenceTimeout keeps its connection until the grace period has also passed.
-func TestGraceExtendsSilenceTimeout(t *testing.T) {
+// An owner that is silent for longer than SilenceTimeout keeps its connection and its pending publish until the
+// grace period has also passed.
+func TestGraceExtendsTimeouts(t *testing.T) {
 	const silence, grace = time.Second, 3 * time.Second
 	run(t, func(cfg *Config) {
-		cfg.SilenceTimeout, cfg.Grace = silence, func(string) time.Duration { return grace }
+		cfg.SilenceTimeout, cfg.AnswerTimeout = silence, 2*silence
+		cfg.Grace = func(string) time.Duration { return grace }
 	}, func(t *testing.T, c *cluster) {
 		owner := newReplica(t, &book{})
 		owner.holds()

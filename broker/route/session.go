@@ -113,7 +113,7 @@ func (s *session) monitor(ctx context.Context, fail context.CancelCauseFunc) {
 		case !working && (closing || silence >= cfg.IdleTimeout):
 			fail(errIdle)
 		}
-		l.expire(now)
+		l.expire(now.Add(-grace))
 	}
 }
 
