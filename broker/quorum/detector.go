@@ -23,6 +23,8 @@ type failureDetector struct {
 	lastContact time.Time // the leader contact for which stagger, a random extra delay, was chosen
 	stagger     time.Duration
 
+	leaderSeen time.Time // when the ticker last saw a responsive leader, or the group was opened
+
 	leadingTerm  uint64
 	leadingSince time.Time   // when the ticker first saw this server lead in leadingTerm
 	steppingDown atomic.Bool // whether raft has yet to receive the request to step down
@@ -92,7 +94,11 @@ func (g *Group) detectFailure(now time.Time) (remaining time.Duration) {
 			r = roleSuspecting
 		}
 	}
-	g.setRole(r, g.n.ownGrace(now))
+	if r == roleFollowing || r == roleLeading {
+		g.detector.leaderSeen = now
+	}
+	// The first attempts of an election are as quick as usual, so that a lack of CPU does not slow a failover that works.
+	g.setRole(r, min(g.n.ownGrace(now), now.Sub(g.detector.leaderSeen)))
 	if remaining <= 0 {
 		return noDeadline
 	}
@@ -141,9 +147,7 @@ func (g *Group) graceOf(id raft.ServerID) time.Duration {
 	return g.n.linkTo(s).grace()
 }
 
-// stepDown ends this server's leadership of a term. raft has no API for that, but becomes a follower without a leader
-// when it receives an empty AppendEntries request of its own term that names no sender. It ignores the request in a
-// later term.
+// stepDown ends this server's leadership of a term. raft has no API for that.
 func (g *Group) stepDown(term uint64) {
 	d := &g.detector
 	if !d.steppingDown.CompareAndSwap(false, true) {
@@ -152,12 +156,17 @@ func (g *Group) stepDown(term uint64) {
 	g.logger.Info("no majority has responded; stepping down", "term", term)
 	g.spawn(func() {
 		defer d.steppingDown.Store(false)
-		request := &raft.AppendEntriesRequest{RPCHeader: rpcHeader(nil), Term: term}
 		select {
-		case g.trans.incoming <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
+		case g.trans.incoming <- raft.RPC{Command: leaderlessAppend(term), RespChan: make(chan raft.RPCResponse, 1)}:
 		case <-g.closing:
 		}
 	})
+}
+
+// leaderlessAppend returns an empty AppendEntries request that names no sender. It makes raft a follower without a leader
+// in that term. raft ignores it in a later term.
+func leaderlessAppend(term uint64) *raft.AppendEntriesRequest {
+	return &raft.AppendEntriesRequest{RPCHeader: rpcHeader(nil), Term: term}
 }
 
 // setRole gives raft the timeouts of a role.

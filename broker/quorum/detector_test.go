@@ -107,12 +107,35 @@ func TestLateFollowerDoesNotSuspectLeader(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		follower := c.others(c.put("before"))[0]
 		time.Sleep(time.Second)
-		follower.node.lateTicks.raise(fast.graceFor(time.Second), time.Now())
+		follower.node.lateTicks.raise(fast.graceFor(time.Second), graceDecay, time.Now())
 		c.nw.CutOneWay(c.leader().name, follower.name)
 		if got := timeUntil(t, "it misses its leader", func() bool { return !follower.group.State().LeaderKnown }); got < 3*time.Second {
 			t.Errorf("time until a follower that ran 1 s late suspects its leader: got %v, want at least 3s", got)
 		}
 	})
+}
+
+// A first pre-vote fails if the other follower still has a leader, and that follower's own fails because of its shorter log.
+func TestLateFollowersReplaceAKilledLeaderPromptly(t *testing.T) {
+	t.Parallel()
+	for round := range 8 {
+		testkit.Simulate(t, func(t *testing.T) {
+			c := newCluster(t, 3, nil)
+			old := c.put("before")
+			ahead, behind := c.others(old)[0], c.others(old)[1]
+			time.Sleep(time.Second + time.Duration(round)*20*time.Millisecond)
+			c.nw.CutOneWay(old.name, behind.name)
+			c.put("unseen", old)
+			for _, h := range c.others(old) {
+				h.node.lateTicks.raise(fast.maxGrace(), graceDecay, time.Now())
+			}
+			c.nw.Host(old.name).Kill()
+			c.nw.HealAll()
+			if got := timeUntil(t, "a new leader", func() bool { return ahead.group.State().Leading || behind.group.State().Leading }); got > 3*time.Second {
+				t.Errorf("time to replace the leader in round %d: got %v, want at most 3s", round, got)
+			}
+		})
+	}
 }
 
 // The limits are the detector's deadlines in simulated time, with the longest stagger.

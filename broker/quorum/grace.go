@@ -13,6 +13,8 @@ const (
 	graceFactor = 4
 	// graceDecay is the time in which a grace period falls linearly to zero.
 	graceDecay = time.Minute
+	// pauseDecay replaces graceDecay after a single pause, which does not predict further delays.
+	pauseDecay = 10 * time.Second
 )
 
 // maxGrace limits the grace period.
@@ -23,16 +25,12 @@ func (t Timings) graceFor(delay time.Duration) time.Duration {
 	return min(graceFactor*max(delay, 0), t.maxGrace())
 }
 
-// decayed returns what remains of a grace period at the given age.
-func decayed(grace, age time.Duration) time.Duration {
-	return time.Duration(float64(grace) * (1 - min(max(age, 0), graceDecay).Seconds()/graceDecay.Seconds()))
-}
-
 // graceMeter retains the longest recent grace period. It is safe for concurrent use.
 type graceMeter struct{ peak atomic.Pointer[gracePeak] }
 
 type gracePeak struct {
 	grace time.Duration
+	decay time.Duration // the time in which grace falls to zero
 	at    time.Time
 }
 
@@ -40,15 +38,16 @@ func (p *gracePeak) remaining(now time.Time) time.Duration {
 	if p == nil {
 		return 0
 	}
-	return decayed(p.grace, now.Sub(p.at))
+	age := min(max(now.Sub(p.at), 0), p.decay)
+	return time.Duration(float64(p.grace) * (1 - age.Seconds()/p.decay.Seconds()))
 }
 
 func (m *graceMeter) current(now time.Time) time.Duration { return m.peak.Load().remaining(now) }
 
-func (m *graceMeter) raise(grace time.Duration, now time.Time) {
+func (m *graceMeter) raise(grace, decay time.Duration, now time.Time) {
 	for {
 		p := m.peak.Load()
-		if grace <= p.remaining(now) || m.peak.CompareAndSwap(p, &gracePeak{grace, now}) {
+		if grace <= p.remaining(now) || m.peak.CompareAndSwap(p, &gracePeak{grace, decay, now}) {
 			return
 		}
 	}
@@ -57,16 +56,25 @@ func (m *graceMeter) raise(grace time.Duration, now time.Time) {
 // ownGrace returns the grace period for this process's own delays. It includes the delay of a tick that is still
 // overdue, because after a pause any other timer can fire before the ticker does.
 func (n *Node) ownGrace(now time.Time) time.Duration {
-	return max(n.overdueGrace(now), n.lateTicks.current(now))
+	return max(n.cfg.Timings.graceFor(n.tickDelay(now)), n.lateTicks.current(now))
 }
 
-// overdueGrace returns the grace period for the delay of the current tick.
-func (n *Node) overdueGrace(now time.Time) time.Duration {
+// tickDelay returns how late the current tick is.
+func (n *Node) tickDelay(now time.Time) time.Duration {
 	due := time.Duration(n.tickDue.Load())
 	if due == 0 {
 		return 0
 	}
-	return n.cfg.Timings.graceFor(now.Sub(n.startedAt) - due)
+	return now.Sub(n.startedAt) - due
+}
+
+// observeTick records the delay of a tick. A delay that exceeds the current timeout was a pause.
+func (n *Node) observeTick(delay time.Duration, now time.Time) {
+	t, decay := n.cfg.Timings, graceDecay
+	if delay >= t.leaderSilenceLimit(false, n.lateTicks.current(now)) {
+		decay = pauseDecay
+	}
+	n.lateTicks.raise(t.graceFor(delay), decay, now)
 }
 
 // grace returns the time to add to a timeout that waits for the link's server.
@@ -81,7 +89,7 @@ func (l *link) observeHeartbeat(previous *atomic.Int64, now time.Time) {
 	t, arrival := l.node.cfg.Timings, now.Sub(l.node.startedAt)
 	before := time.Duration(previous.Swap(int64(arrival)))
 	if gap := arrival - before; before > 0 && gap < t.leaderSilenceLimit(false, l.grace()) {
-		l.lateHeartbeats.raise(t.graceFor(gap-t.tickInterval()), now)
+		l.lateHeartbeats.raise(t.graceFor(gap-t.tickInterval()), graceDecay, now)
 	}
 }
 

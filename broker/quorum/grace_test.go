@@ -22,9 +22,23 @@ func TestGraceRisesWithDelaysAndDecays(t *testing.T) {
 		{time.Hour, 0, 0},
 	} {
 		now := start.Add(step.at)
-		m.raise(fast.graceFor(step.delay), now)
+		m.raise(fast.graceFor(step.delay), graceDecay, now)
 		if got := m.current(now); got != step.want {
 			t.Errorf("grace after a delay of %v at %v: got %v, want %v", step.delay, step.at, got, step.want)
+		}
+	}
+}
+
+func TestGraceOutlastsOnlyRepeatedDelays(t *testing.T) {
+	t.Parallel()
+	for delays, want := range map[int]bool{1: false, 2: true} {
+		n, now := &Node{cfg: NodeConfig{Timings: fast}}, time.Now()
+		for range delays {
+			now = now.Add(3 * time.Second)
+			n.observeTick(2*time.Second, now)
+		}
+		if got := n.ownGrace(now.Add(pauseDecay)); got > 0 != want {
+			t.Errorf("grace %v after %d delays of 2s: got %v, want a positive one: %t", pauseDecay, delays, got, want)
 		}
 	}
 }

@@ -178,7 +178,7 @@ func (n *Node) tickLoop() {
 // node closes.
 func (n *Node) sleepMeasured(wait time.Duration) bool {
 	now := time.Now()
-	n.lateTicks.raise(n.overdueGrace(now), now)
+	n.observeTick(n.tickDelay(now), now)
 	n.tickDue.Store(int64(now.Sub(n.startedAt) + wait))
 	return sleep.For(n.ctx, wait) == nil
 }

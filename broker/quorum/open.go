@@ -239,7 +239,8 @@ func (g *Group) startRaft() (err error) {
 	if g.raft, err = raft.NewRaft(c, g.fsm, g.log, g.stable, g.snaps, g.trans); err != nil {
 		return fmt.Errorf("quorum: group %d: %w", g.id, err)
 	}
-	g.setRole(roleLeaderless, g.n.ownGrace(time.Now()))
+	g.detector.leaderSeen = time.Now()
+	g.setRole(roleLeaderless, 0)
 	return nil
 }
 

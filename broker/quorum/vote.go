@@ -70,14 +70,13 @@ func (b *inbox) handleVote(r request) (ballot, error) {
 
 // forgetStaleLeader clears the leader that raft has recorded while this server is a candidate. raft records the sender
 // of a snapshot, or of entries during a leadership transfer, as the leader without ending the candidacy. Only a
-// follower forgets a silent leader, so the candidate would reject every vote request. An empty AppendEntries request
-// without a sender clears the leader.
+// follower forgets a silent leader, so the candidate would reject every vote request.
 func (b *inbox) forgetStaleLeader() {
 	r := b.g.raft
 	term := r.CurrentTerm()
 	if leader, _ := r.LeaderWithID(); leader != "" && r.State() == raft.Candidate {
 		// The error is ignored, because dispatch fails only during shutdown.
-		_, _ = b.dispatch(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: rpcHeader(nil), Term: term}}, nil)
+		_, _ = b.dispatch(raft.RPC{Command: leaderlessAppend(term)}, nil)
 	}
 }
 
