@@ -15,7 +15,7 @@ const (
 	RequestTimeout = 8 * time.Second
 	// RequestBytes limits the memory of a broker's shard requests in flight. Further requests wait, and then fail as
 	// overloaded. A tenant can use half of it and a connection a quarter. Large responses that clients have not read
-	// yet have a second budget of the same size. A small memory budget lowers both.
+	// yet have a second budget of the same size, and fetch responses a third. A small memory budget lowers them all.
 	RequestBytes = 256 << 20
 	// RequestOverhead is the size charged per request for its goroutine or a small response.
 	RequestOverhead = 8 << 10
@@ -189,7 +189,7 @@ func (s *Session) ReserveResponse(n int64) *stream.Error {
 }
 
 // ResponseOwner identifies the tenant whose budget ReserveResponse charges.
-func (s *Session) ResponseOwner() any { return s.home }
+func (s *Session) ResponseOwner() *Budget { return &s.home.requests.Unread }
 
 // ReleaseResponse undoes ReserveResponse.
 func (s *Session) ReleaseResponse(n int64) { releaseAll(s.unreadBudgets(), n) }

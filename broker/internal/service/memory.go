@@ -24,6 +24,10 @@ func (s *Service) shareMemory() {
 	}
 	s.pages.chargeTo(s.Memory, memory.Egress)
 	s.Requests.Unread.chargeTo(s.Memory, memory.Egress)
+	s.fetches.init(s.Memory, 1)
+	for class := range s.fetches {
+		s.fetches[class].chargeTo(s.Memory, memory.Egress)
+	}
 }
 
 // shareOf returns a part of a broker-wide budget, which shrinks with that budget. Only the whole charges the memory.

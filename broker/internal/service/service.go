@@ -36,6 +36,7 @@ type Service struct {
 	OpenStreams atomic.Int64
 	// Requests limits the memory of all clients' shard requests.
 	Requests RequestBudgets
+	fetches  fetchBudgets
 
 	ingress, pages           Budget
 	blocked                  Budget // memory of the requests that are waiting for another budget

@@ -32,6 +32,7 @@ type tenant struct {
 	limit       TenantLimit
 	partial     frameBudgets
 	requests    RequestBudgets
+	fetches     fetchBudgets
 	blocked     Budget
 	pages       Budget
 	connections int // number of open connections; guarded by tenants.mu
@@ -43,11 +44,13 @@ type tenant struct {
 }
 
 func (s *Service) newTenant(name string, limit TenantLimit) *tenant {
-	return &tenant{
+	t := &tenant{
 		name: name, limit: limit, partial: newFrameBudgets(s.PartialFrameBytes/2, s.PartialFrameShare),
 		requests: s.newRequestBudgets(2), blocked: s.shareOf(&s.blocked, 2),
 		pages: s.shareOf(&s.pages, 2), pageReaders: make(map[pageReaderID]*pageReader),
 	}
+	t.fetches.init(s.Memory, 2)
+	return t
 }
 
 // tenants tracks the tenants that have connections or have recently published.

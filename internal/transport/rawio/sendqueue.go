@@ -80,8 +80,11 @@ func (q *SendQueue) Throttle() bool {
 }
 
 // Full reports whether the kernel would refuse a write because of pressure. Nothing signals the end of that state.
-func (q *SendQueue) Full() bool {
-	return q != nil && q.kernel.Load() > 0 && q.budget.UnderPressure() && queuedBytes(q.raw) > 0
+func (q *SendQueue) Full() bool { return q.UnderPressure() && q.HasUnsent() }
+
+// HasUnsent reports whether the kernel had unsent data at the last measurement, and still has.
+func (q *SendQueue) HasUnsent() bool {
+	return q != nil && q.kernel.Load() > 0 && queuedBytes(q.raw) > 0
 }
 
 // Wrote must follow a write that bypasses Writer.

@@ -24,6 +24,9 @@ func (s *Socket) Account(budget Budget) *SendQueue {
 	return s.writer.Queue
 }
 
+// LimitUnsent calls Writer.LimitUnsent. A limit of 0 restores the system's default.
+func (s *Socket) LimitUnsent(bytes int) { s.writer.LimitUnsent(bytes) }
+
 func (s *Socket) Read(p []byte) (int, error) { return s.reader.Read(p) }
 
 func (s *Socket) Write(p []byte) (int, error) { return s.writer.WriteAll(s.Conn, p) }

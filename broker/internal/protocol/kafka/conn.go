@@ -76,6 +76,8 @@ type conn struct {
 
 	locating, polling sharedTimeout // limit the two phases of a fetch
 	longPoll          *longPoll     // nil until the first fetch
+	quota             service.FetchQuota
+	unsentLimit       int // the socket's limit on unsent bytes, or 0 for the system's default
 
 	readDeadline  sharedDeadline
 	writeDeadline sharedDeadline // belongs to the acknowledger while it has unsent responses
@@ -350,13 +352,13 @@ func (c *conn) write(frame []byte) error {
 	return err
 }
 
-// writeVectored sets a frame's size and writes it to an authenticated connection.
-func (c *conn) writeVectored(frame *vectoredFrame) error {
+// writeVectored sets a frame's size and writes it to an authenticated connection. The frame is charged to owner.
+func (c *conn) writeVectored(frame *vectoredFrame, owner *service.Budget) error {
 	if err := c.writeDeadline.renew(c.srv.cfg.WriteTimeout, c.socket.SetWriteDeadline); err != nil {
 		return err
 	}
 	binary.BigEndian.PutUint32(frame.parts[0], uint32(frame.size-4))
-	c.queue.SetResponseOwner(c.session.ResponseOwner())
+	c.queue.SetResponseOwner(owner)
 	defer c.queue.Retain(0, 0)
 	secure, isTLS := c.socket.(*tlsSocket)
 	switch size := int64(frame.size); {

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker/bufpool"
-	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 )
@@ -28,6 +27,9 @@ const (
 	turnWait = 500 * time.Millisecond
 	// minVectoredBytes is the size from which a batch is written directly from the cache. A smaller one is cheaper to copy.
 	minVectoredBytes = 4 << 10
+	// unprovenUnsentBytes limits the kernel's queue for a response that the consumer may be slow to read. The write then
+	// blocks instead, so that the response stays charged to the consumer's quota.
+	unprovenUnsentBytes = 16 << 10
 )
 
 var _ = handle(4, 12, (*conn).fetch).allowWide()
@@ -76,10 +78,9 @@ type fetch struct {
 	codecs     codecSet // the codecs that the response may contain
 
 	bytes, maxBytes int
-	vectoredBytes   int   // part of bytes that is not copied into the response buffer
-	reserved        int64 // bytes charged to the budgets for unread responses
-	overhead        int   // upper limit of the response's size without its batches
-	full            bool  // whether a batch did not fit, so that reading further partitions would be wasted
+	vectoredBytes   int  // part of bytes that is not copied into the response buffer
+	overhead        int  // upper limit of the response's size without its batches
+	full            bool // whether a batch did not fit, so that reading further partitions would be wasted
 
 	// The current turn has count partitions from index first on, wrapping around. Below the limits on readers, it has all.
 	first, count int
@@ -92,11 +93,7 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 		return resp
 	}
 	f := &fetch{c: c, began: time.Now(), rack: req.Rack, codecs: c.fetchCodecs(req.Version), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
-	defer func() {
-		if f.reserved > 0 {
-			c.session.ReleaseResponse(f.reserved)
-		}
-	}()
+	c.quota.Begin(&c.session, f.began, c.queue.HasUnsent())
 	wait := min(time.Duration(req.MaxWaitMillis)*time.Millisecond, service.MaxReaderWait)
 	ctx := c.polling.get(c.ctx, max(wait, 0)+service.RequestTimeout)
 	f.list(req)
@@ -105,7 +102,9 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 	}
 	f.poll(ctx, int(req.MinBytes), wait)
 	f.handBack()
-	if err := f.respond(req); err != nil {
+	sentAt := time.Now()
+	err := f.respond(req)
+	if c.quota.End(f.bytes, sentAt); err != nil {
 		return c.fail(err)
 	}
 	return responseHandled
@@ -170,6 +169,16 @@ func (f *fetch) poll(ctx context.Context, minBytes int, wait time.Duration) {
 		if failed {
 			wait = min(wait, errorWait)
 		}
+		if c.quota.Starved() {
+			if !c.quota.Await(began.Add(max(wait, errorWait)), c.svc.Polls().Done()) {
+				return
+			}
+			f.full = false
+			for i := range f.partitions {
+				f.partitions[i].full = false
+			}
+			continue
+		}
 		if full || f.bytes >= min(minBytes, max(f.maxBytes, 1)) || !c.longPoll.wait(began.Add(wait)) {
 			return
 		}
@@ -186,9 +195,6 @@ func (f *fetch) setWaiter(waiter *longPoll) {
 
 // collect adds the available records. It starts at another partition for each request, so that none starves.
 func (f *fetch) collect(ctx context.Context) (full, failed bool) {
-	if f.c.svc.Memory.UnderPressure() {
-		f.maxBytes = min(f.maxBytes, memory.SmallWriteBytes)
-	}
 	start := 0
 	if !f.c.readers.limited && f.first == 0 { // otherwise open has chosen the order
 		start = f.c.readers.rotation(f.count)
@@ -240,6 +246,10 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 		return nil
 	}
 	for p.next < min(bounds.End, bounds.Mark) {
+		if f.bytes == 0 && !f.full {
+			f.full = !f.c.quota.MayRead()
+			f.shrink()
+		}
 		room := min(p.maxBytes-p.bytes, f.maxBytes-f.bytes)
 		if p.full = f.full || room <= 0 && f.bytes > 0; p.full {
 			return nil
@@ -254,16 +264,18 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 		for _, whole := range batches {
 			b := whole.cut(p.next, f.cutAt(p))
 			size := len(b.data)
+			charged := f.bytes+size > service.RequestOverhead
+			if charged && f.bytes > 0 {
+				f.shrink()
+			}
 			// The first batch of a response may exceed the limits, so that the client always makes progress.
 			if p.full = f.bytes > 0 && size > min(p.maxBytes-p.bytes, f.maxBytes-f.bytes); p.full {
 				f.full = size > f.maxBytes-f.bytes
 				return nil
 			}
-			if f.bytes+size > service.RequestOverhead {
-				if err := f.reserve(size); err != nil {
-					f.full = f.bytes > 0
-					return err
-				}
+			if charged && !f.charge(size) {
+				p.full, f.full = true, true
+				return nil
 			}
 			p.batches, p.bytes, f.bytes = append(p.batches, b), p.bytes+size, f.bytes+size
 			p.next, r.next = b.next, b.next
@@ -291,17 +303,15 @@ func (f *fetch) cutAt(p *fetchedPartition) int {
 	return min(p.maxBytes, f.maxBytes)
 }
 
-// reserve charges bytes to the budgets for unread responses. The first charge includes the overhead, which the response's
-// own batches could otherwise crowd out.
-func (f *fetch) reserve(bytes int) error {
-	if f.reserved == 0 {
-		bytes += f.overhead
+// shrink lowers the response's limit to the consumer's allowance, which changes while other fetches collect records.
+func (f *fetch) shrink() { f.maxBytes = min(f.maxBytes, f.c.quota.Allowance()) }
+
+// charge adds a batch to the consumer's quota, and reports whether it fits. The quota includes the overhead.
+func (f *fetch) charge(size int) bool {
+	if f.bytes == 0 {
+		return f.c.quota.GrowFirst(f.overhead + size)
 	}
-	if e := f.c.session.ReserveResponse(int64(bytes)); e != nil {
-		return e
-	}
-	f.reserved += int64(bytes)
-	return nil
+	return f.c.quota.Grow(f.overhead + f.bytes + size)
 }
 
 // vectored reports whether b is written from the cache, instead of being copied into the response buffer.
@@ -310,10 +320,13 @@ func (b *encodedBatch) vectored() bool { return len(b.data) >= minVectoredBytes 
 // respond encodes the response itself, because package kmsg would need each partition's batches copied into one slice.
 func (f *fetch) respond(req *kmsg.FetchRequest) error {
 	v, flexible, size := req.Version, req.IsFlexible(), f.bytes+f.overhead
-	if f.reserved == 0 && f.overhead > service.RequestOverhead {
-		if err := f.reserve(0); err != nil {
-			return err
+	owner := f.c.quota.Owner()
+	if f.bytes <= service.RequestOverhead && f.overhead > service.RequestOverhead { // otherwise the quota includes the overhead
+		if e := f.c.session.ReserveResponse(int64(size)); e != nil {
+			return e
 		}
+		defer f.c.session.ReleaseResponse(int64(size))
+		owner = f.c.session.ResponseOwner()
 	}
 	buf := bufpool.Take(size - f.vectoredBytes)
 	defer buf.Give()
@@ -368,5 +381,13 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 		return f.c.write(setSize(out))
 	}
 	frame.addBytes(out)
-	return f.c.writeVectored(&frame)
+	limit := 0
+	if !f.c.quota.Proven(f.bytes) {
+		limit, frame.spans = unprovenUnsentBytes, nil // a corked socket could hold back more than the limit
+	}
+	if limit != f.c.unsentLimit {
+		f.c.unsentLimit = limit
+		f.c.raw.LimitUnsent(limit)
+	}
+	return f.c.writeVectored(&frame, owner)
 }

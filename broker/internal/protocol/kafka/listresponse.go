@@ -74,7 +74,7 @@ func (l *listResponse) send() kmsg.Response {
 		frame.addBytes(part)
 	}
 	frame.addBytes(l.last)
-	if err := l.c.writeVectored(&frame); err != nil {
+	if err := l.c.writeVectored(&frame, l.c.session.ResponseOwner()); err != nil {
 		return l.c.fail(err)
 	}
 	return responseHandled

@@ -1,0 +1,142 @@
+package service
+
+import (
+	"time"
+
+	"felix.dev/felix/broker/internal/base/memory"
+)
+
+// displaceInterval is how often a waiting fetch asks the memory budget to look for stalled consumers.
+const displaceInterval = 100 * time.Millisecond
+
+// fetchBudgets limits the unread fetch responses of one tenant or broker. They are separate from the other responses,
+// so that neither kind can crowd out the other.
+type fetchBudgets [numPaceClasses]Budget
+
+// init gives the budgets 1/divisor of the broker's memory for fetch responses: half for prompt consumers, and a quarter
+// for each other class.
+func (f *fetchBudgets) init(m *memory.Budget, divisor int64) {
+	share := m.Share(RequestBytes, 4)
+	for class := range f {
+		f[class] = Budget{limit: share.Initial() / divisor / 4, share: share, rarelyIdle: true}
+	}
+	f[promptClass].limit *= 2
+}
+
+// FetchQuota sizes and charges the responses of a consumer that fetches records, one response at a time. Each fetch calls
+// Begin and End. The zero value is ready for use. It is not safe for concurrent use.
+type FetchQuota struct {
+	session *Session
+	budgets [2]*Budget // of the tenant and the broker, for the current class
+	pace    pace
+	held    int64
+	wanted  int64 // size of the first batch that the budgets last refused, or 0
+
+	last   exchange
+	sentAt time.Time
+}
+
+// Begin starts a fetch. unsent specifies whether part of the previous response is still in the socket.
+func (q *FetchQuota) Begin(s *Session, now time.Time, unsent bool) {
+	q.last.cycle, q.last.unsent = now.Sub(q.sentAt), unsent
+	q.pace, q.last = q.pace.after(q.last), exchange{}
+	if !q.pace.starved || q.pace.class != slowClass {
+		q.wanted = 0
+	}
+	q.session = s
+	q.use(q.pace.class)
+}
+
+// use selects the budgets of a class. Nothing may be charged.
+func (q *FetchQuota) use(class paceClass) {
+	q.budgets = [...]*Budget{&q.session.home.fetches[class], &q.session.svc.fetches[class]}
+}
+
+// Allowance returns the size that the response may now reach, unless its first batch is larger.
+func (q *FetchQuota) Allowance() int {
+	n, pressure := int64(RequestBytes), q.session.svc.Memory.UnderPressure()
+	for _, b := range q.budgets {
+		n = min(n, q.pace.allowance(b.currentLimit(), b.Used()-q.held, pressure))
+	}
+	return int(max(n, memory.SmallWriteBytes))
+}
+
+// Proven reports whether the consumer has shown that it reads a response of this size promptly.
+func (q *FetchQuota) Proven(bytes int) bool { return int64(bytes) <= q.pace.window }
+
+// Grow raises the response's charge to at least the given bytes without waiting, and reports whether it succeeded.
+func (q *FetchQuota) Grow(bytes int) bool {
+	if n := int64(bytes) - q.held; n > 0 {
+		if !acquireAll(q.budgets[:], n, nil) {
+			return false
+		}
+		q.held += n
+	}
+	return true
+}
+
+// GrowFirst is like Grow for the response's first batch. After a failure, the caller drops the batch and calls Await.
+func (q *FetchQuota) GrowFirst(bytes int) bool {
+	q.wanted = int64(bytes)
+	return q.MayRead()
+}
+
+// MayRead reports whether the batch that was last refused fits now, and charges it. That saves reading it in vain.
+func (q *FetchQuota) MayRead() bool {
+	fits := q.Grow(int(q.wanted))
+	if !fits && q.held == 0 && q.pace.class == unprovenClass { // the consumer may be slow, so it may use that budget too
+		q.use(slowClass)
+		if fits = q.Grow(int(q.wanted)); !fits {
+			q.use(unprovenClass)
+		}
+	}
+	if q.last.starved = !fits; fits {
+		q.wanted = 0
+	}
+	return fits
+}
+
+// Starved reports whether the response lacks its first batch because the budgets are full.
+func (q *FetchQuota) Starved() bool { return q.last.starved }
+
+// Await charges the refused first batch, and reports whether it succeeded before the deadline and before canceled closed.
+func (q *FetchQuota) Await(deadline time.Time, canceled <-chan struct{}) bool {
+	q.release()
+	wait := WaitBudget{canceled: canceled}
+	defer wait.stop()
+	for wait.limit = time.Until(deadline); wait.limit > 0; wait.limit = time.Until(deadline) {
+		if wait.Reset(); q.pace.displacesStalled() {
+			wait.limit = min(wait.limit, displaceInterval)
+		}
+		full := acquireEach(q.budgets[:], q.wanted, &wait)
+		switch {
+		case full == nil:
+			q.held, q.wanted, q.last.starved = q.wanted, 0, false
+			return true
+		case !wait.expired:
+			return false
+		case !q.pace.displacesStalled():
+		case full == q.budgets[0]:
+			q.session.svc.Memory.NoteRefusedResponse(q.Owner())
+		default:
+			q.session.svc.Memory.NoteRefusedResponse(nil)
+		}
+	}
+	return false
+}
+
+// Owner identifies the tenant's budget that the response is charged to.
+func (q *FetchQuota) Owner() *Budget { return q.budgets[0] }
+
+// End releases the charge of a response with the given bytes of records, whose write began at sentAt and has returned.
+func (q *FetchQuota) End(bytes int, sentAt time.Time) {
+	q.release()
+	q.last.bytes, q.last.write, q.sentAt = int64(bytes), time.Since(sentAt), sentAt
+}
+
+func (q *FetchQuota) release() {
+	if q.held > 0 {
+		releaseAll(q.budgets[:], q.held)
+		q.held = 0
+	}
+}
