@@ -99,7 +99,7 @@ func startAgeing(t *testing.T) *ageing {
 	for _, cfg := range configs[:3] {
 		cfg.Cluster.Join = slices.DeleteFunc(cfg.Cluster.Join, func(addr string) bool { return addr == configs[3].Cluster.Listen })
 		g := newMemoryCgroup(t, cgroupBytes)
-		p := newMember(c, cfg, g.launcher()...)
+		p := newMember(c, cfg, g.Launcher()...)
 		c.Members, a.cgroups = append(c.Members, p), append(a.cgroups, g)
 	}
 	t.Cleanup(func() {

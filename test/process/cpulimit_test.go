@@ -18,6 +18,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/cgroup"
 	"felix.dev/felix/internal/testkit/chaoskit"
 	"felix.dev/felix/internal/testkit/workload"
 )
@@ -51,14 +52,14 @@ func TestClusterUnderCPULimit(t *testing.T) {
 	testkit.Must(t, err)
 
 	c, configs := prepare(t, 3, func(cfg *broker.Config) { cfg.Streams, cfg.Cluster.Groups = broker.StreamDefaults{}, 0 })
-	var cgroups []cgroup
+	var cgroups []cgroup.Group
 	for _, cfg := range configs {
-		g := newCgroup(t, "cpu")
-		c.Members, cgroups = append(c.Members, newMember(c, cfg, g.launcher()...)), append(cgroups, g)
+		g := newCPUCgroup(t)
+		c.Members, cgroups = append(c.Members, newMember(c, cfg, g.Launcher()...)), append(cgroups, g)
 	}
 	limit := func(millicores int) {
 		for _, g := range cgroups {
-			g.limitCPU(t, millicores)
+			testkit.Must(t, g.LimitCPU(millicores))
 		}
 	}
 	c.StartAll()

@@ -66,7 +66,7 @@ func runOverload(t *testing.T, brokers int, duration time.Duration) {
 	var cgroups []*memoryCgroup
 	for _, cfg := range configs {
 		g := newMemoryCgroup(t, cgroupBytes)
-		p := newMember(c, cfg, g.launcher()...)
+		p := newMember(c, cfg, g.Launcher()...)
 		c.Members, cgroups = append(c.Members, p), append(cgroups, g)
 	}
 	requireAlive := func(when string) {

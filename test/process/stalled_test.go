@@ -71,8 +71,8 @@ func (r *stalledRun) startBroker(t *testing.T) {
 		cfg.HTTP, cfg.Kafka = &broker.HTTP{Listen: testkit.FreeAddr(t)}, &broker.Kafka{Listen: testkit.FreeAddr(t)}
 	})
 	r.Cluster, r.cgroup = c, newMemoryCgroup(t, cgroupBytes)
-	r.cgroup.countSockets(t)
-	p := newMember(c, configs[0], r.cgroup.launcher()...)
+	testkit.Must(t, r.cgroup.CountSockets())
+	p := newMember(c, configs[0], r.cgroup.Launcher()...)
 	c.Members = []chaoskit.Member{p}
 	c.StartAll()
 	c.Create(stalledStream, "Durable")
@@ -188,7 +188,7 @@ func (r *stalledRun) watchMemory(ctx context.Context) {
 			r.T.Errorf("the broker has exited: %v", err)
 			break
 		}
-		total, sockets, err := r.cgroup.unreclaimable()
+		total, sockets, err := r.cgroup.Unreclaimable()
 		if err != nil {
 			r.T.Errorf("read the cgroup's memory: %v", err)
 			break
