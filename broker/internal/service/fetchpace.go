@@ -51,7 +51,7 @@ func (p pace) after(e exchange) pace {
 
 // allowance returns the size of a response, given the limit of the class's budget and what other responses use of it.
 // Any consumer may take a quarter of what is free in the budget's first half, and a prompt one its window from the first
-// three quarters. Responses therefore shrink to equal sizes as the budget fills, and the last quarter remains for first
+// three quarters. Responses therefore shrink as the budget fills, and the last quarter remains for first
 // batches, which cannot shrink. Under memory pressure, only the window counts.
 func (p pace) allowance(limit, used int64, pressure bool) int64 {
 	n := min(p.window, (limit/4*3-used)/4)

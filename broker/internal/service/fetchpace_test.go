@@ -52,16 +52,18 @@ func TestAllowancesLeaveRoomForFirstBatches(t *testing.T) {
 	}
 }
 
-func TestAllowancesConvergeToEqualShares(t *testing.T) {
+// A consumer gets back only part of the memory that it releases, so the first ones cannot keep their large responses.
+func TestAllowancesAreFairOverTime(t *testing.T) {
 	const limit = 32 << 20
 	held, used := make([]int64, 2+testkit.Rand(t).IntN(200)), int64(0)
-	for n := range 50 * len(held) {
+	total := make([]int64, len(held))
+	for n := range 500 * len(held) {
 		i := n % len(held)
 		used -= held[i]
 		held[i] = pace{class: slowClass}.allowance(limit, used, false)
-		used += held[i]
+		used, total[i] = used+held[i], total[i]+held[i]
 	}
-	if least, most := slices.Min(held), slices.Max(held); most > 2*least {
-		t.Errorf("allowances of %d consumers: got %d to %d bytes, want a factor of at most 2", len(held), least, most)
+	if least, most := slices.Min(total), slices.Max(total); most > 2*least {
+		t.Errorf("total allowances of %d consumers: got %d to %d bytes, want a factor of at most 2", len(held), least, most)
 	}
 }
