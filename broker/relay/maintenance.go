@@ -27,6 +27,7 @@ func (r *Relay) maintain() {
 			r.trimRings()
 			for _, s := range r.openStreams() {
 				s.checkLayout()
+				s.stopUnreadFeeds()
 			}
 			continue
 		case <-tick.C:

@@ -38,6 +38,8 @@ type shard struct {
 		left int64  // remaining byte budget for records below backfill.to
 	}
 
+	unread unreadFeed // used only by the goroutine that runs Relay.maintain
+
 	mu     sync.Mutex
 	feed   *feedState    // the running feed, or nil; guarded by mu
 	parked []*historySub // history subscriptions that Prepare opened and no reader has taken; guarded by mu

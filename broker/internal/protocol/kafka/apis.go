@@ -74,6 +74,9 @@ func (c *conn) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 	c.codecs = codecsOf(req.ClientSoftwareName, req.ClientSoftwareVersion)
 	c.isFranzGo = req.ClientSoftwareName == "kgo"
 	c.pipeline.Overlapping = req.ClientSoftwareName == "apache-kafka-java"
+	if c.producerDetours = nil; c.svc.Cluster && resendsInOrder(req.ClientSoftwareName, req.ClientSoftwareVersion) {
+		c.producerDetours = producerDetours{}
+	}
 	return supportedVersions()
 }
 

@@ -74,6 +74,8 @@ type conn struct {
 	codecs         codecSet // the result of codecsOf
 	isFranzGo      bool
 
+	producerDetours producerDetours // nil unless the client resendsInOrder
+
 	locating, polling sharedTimeout // limit the two phases of a fetch
 	longPoll          *longPoll     // nil until the first fetch
 	quota             service.FetchQuota

@@ -154,10 +154,10 @@ func (b *producedBatch) publish(data []byte, expanded *int) {
 		if b.sequenced && produceError(err).code.Retriable {
 			c.pipeline.Refuse(b.id)
 		}
-		if _, own := errors.AsType[*codedError](err); own {
-			c.svc.CountPublish(wire.Records{}, service.Errorf(wire.CodeInvalidRequest, "%v", err))
-		} else {
+		if e, own := errors.AsType[*codedError](err); !own {
 			c.svc.CountPublish(wire.Records{}, err)
+		} else if e != errDetour {
+			c.svc.CountPublish(wire.Records{}, service.Errorf(wire.CodeInvalidRequest, "%v", err))
 		}
 		b.done(0, err)
 		return
@@ -222,6 +222,11 @@ func (b *producedBatch) convert(name stream.Name, batch *kmsg.RecordBatch, expan
 	}
 	if b.acks != 0 { // with acks=0, no response is delayed, and an error would close the connection
 		if err := c.checkOutage(name, b.partition, asPublisher); err != nil {
+			return err
+		}
+	}
+	if b.acks != 0 && b.sequenced {
+		if err := c.checkProducerDetour(st, b.id); err != nil {
 			return err
 		}
 	}

@@ -159,10 +159,10 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 	if err := c.checkOutage(name, partition, asReader); err != nil {
 		return nil, err
 	}
-	if err := c.checkDetour(r, topic, partition); err != nil {
+	r.Zone = zone
+	if err := c.checkConsumerDetour(r, partition); err != nil {
 		return nil, err
 	}
-	r.Zone = zone
 	shard, mayLag, err := r.Shard(ctx)
 	if err != nil {
 		if r.shard == nil && service.AsError(err).Code == wire.CodeNotFound { // unknown names must not use up the limits
