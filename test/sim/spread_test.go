@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func spreadAbove(n int) func(*broker.Config) {
@@ -105,4 +107,76 @@ func TestSubscribersThatCannotSwitchStayOnTheLeader(t *testing.T) {
 		z.awaitServed(z.leader, 2)
 		z.checkUninterrupted(readers)
 	}, spreadAbove(1))
+}
+
+func (z *zoned) served() (counts []int) {
+	for _, n := range []*simcluster.Node{z.leader, z.follower, z.other} {
+		list, err := n.Admin().Subscriptions(z.t.Context(), admin.SubscriptionQuery{})
+		testkit.Must(z.t, err)
+		counts = append(counts, list.Total)
+	}
+	return counts
+}
+
+func (z *zoned) movedSubscriptions() string {
+	const series = `felix_subscriptions_ended_total{reason="moved"}`
+	return fmt.Sprint(z.metric(z.leader, series), " ", z.metric(z.follower, series), " ", z.metric(z.other, series))
+}
+
+// publishFor publishes a record every second.
+func (z *zoned) publishFor(seconds int) {
+	for range seconds {
+		z.publish(1, 0)
+		time.Sleep(time.Second)
+	}
+}
+
+func TestCrowdSpreadsAgainAfterARestart(t *testing.T) {
+	testkit.Long(t)
+	for name, fail := range map[string]func(*zoned) (start func()){
+		"stopped follower": func(z *zoned) func() { return stop(z.run, z.follower) },
+		"killed follower":  func(z *zoned) func() { z.follower.Kill(); return z.follower.Launch },
+		"stopped leader":   func(z *zoned) func() { return stop(z.run, z.leader) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateZones(t, func(z *zoned) {
+				z.usePreferredLeader()
+				readers := z.readWithoutZone(18)
+				z.awaitServed(z.follower, 6)
+				start := fail(z)
+				z.publishFor(10)
+				start()
+				z.settle()
+				z.usePreferredLeader()
+				z.publishFor(15)
+				if got := z.served(); slices.Max(got)-slices.Min(got) > 3 {
+					z.t.Errorf("subscriptions by broker: got %v, want about 6 each", got)
+				}
+				before := z.movedSubscriptions()
+				z.publishFor(10)
+				if got := z.movedSubscriptions(); got != before {
+					z.t.Errorf("moved subscriptions by broker once they are level: got %s, want %s", got, before)
+				}
+				for _, r := range readers {
+					z.awaitRecords(r, time.Second)
+				}
+			}, spreadAbove(3))
+		})
+	}
+}
+
+func TestSubscribersThatReachOnlyTheLeaderMoveAtMostOnce(t *testing.T) {
+	simulateZones(t, func(z *zoned) {
+		z.usePreferredLeader()
+		z.c.Net.Cut("crowd", z.follower.Name)
+		z.c.Net.Cut("crowd", z.other.Name)
+		readers := z.readWithoutZone(12)
+		z.publishFor(40)
+		for i, r := range readers {
+			if z.awaitRecords(r, time.Second); r.interruptions.Load() > 1 {
+				z.t.Errorf("OnLost calls of subscriber %d: got %d, want at most 1", i, r.interruptions.Load())
+			}
+		}
+		z.awaitServed(z.leader, len(readers))
+	}, spreadAbove(3))
 }

@@ -11,6 +11,8 @@ type Followers interface {
 	Eligible(st *stream.Stream, shard uint32, zone string) bool
 	Select(ctx context.Context, st *stream.Stream, shard uint32, zone, client string) (to *stream.Elsewhere, later bool)
 	Spread(ctx context.Context, st *stream.Stream, shard uint32, zone string, served int) *stream.Elsewhere
+	Crowded(served int) bool
+	NewLeveler(st *stream.Stream, shard uint32) func(ctx context.Context, served int) (int, *stream.Moved)
 	Open(ctx context.Context, st *stream.Stream, shard uint32) (*stream.Following, error)
 }
 

@@ -20,6 +20,8 @@ type origin struct {
 	src         *Source
 	incarnation string
 	index       uint32
+
+	returnedAt time.Time // when the subscriber last left a fed shard; belongs to Service.returnToLocalReplicas
 }
 
 // RegisterInsteadOfProxying is like RegisterOnFollower, for a subscriber that Conn.Resolve would serve from a fed shard. The
@@ -34,7 +36,7 @@ func (src *Source) RegisterInsteadOfProxying(st *stream.Stream, index uint32, o 
 		return nil
 	}
 	if c.admissions.try(func() { sub = src.RegisterOnFollower(at, o) }); sub != nil {
-		sub.origin = &origin{src, st.Incarnation, index}
+		sub.origin = &origin{src: src, incarnation: st.Incarnation, index: index}
 	}
 	return sub
 }

@@ -7,14 +7,18 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// proxyReturnInterval is long, because a replica that keeps falling behind delays its subscribers each time.
-const proxyReturnInterval = 30 * time.Second
+const (
+	// proxyReturnInterval is how often the broker checks whether a local replica can take over from a fed shard.
+	proxyReturnInterval = 2 * time.Second
+	// proxyReturnPause separates a subscriber's returns, because a replica that keeps falling behind delays it each time.
+	proxyReturnPause = 30 * time.Second
+)
 
 // PreferLocalReplica lets a fed shard's subscription move to the local replica once that is readable. It must precede Start, and
 // has no effect on other subscriptions. at is the argument of Register.
 func (src *Source) PreferLocalReplica(sub *Subscription, at *Location) {
 	if src.opened.conn.svc.Followers != nil && src.isReplicated(at.Stream) && at.Shard.IsMirror() {
-		sub.origin = &origin{src, at.Stream.Incarnation, at.Index}
+		sub.origin = &origin{src: src, incarnation: at.Stream.Incarnation, index: at.Index}
 	}
 }
 
@@ -22,7 +26,7 @@ func (src *Source) PreferLocalReplica(sub *Subscription, at *Location) {
 func (s *Service) returnToLocalReplicas(ctx context.Context) {
 	byShard := map[*stream.Shard][]*Subscription{}
 	for _, sub := range s.openSubscriptions.snapshot() {
-		if sub.PrefersLocalReplica() && sub.Shard().IsMirror() {
+		if sub.PrefersLocalReplica() && sub.Shard().IsMirror() && time.Since(sub.origin.returnedAt) >= proxyReturnPause {
 			byShard[sub.Shard()] = append(byShard[sub.Shard()], sub)
 		}
 	}
@@ -32,6 +36,7 @@ func (s *Service) returnToLocalReplicas(ctx context.Context) {
 		}
 		for _, sub := range subs {
 			if sub.isLive() && sub.Stopped() == 0 {
+				sub.origin.returnedAt = time.Now()
 				sub.returning.Store(true)
 				sub.Redirect(nil)
 			}

@@ -86,6 +86,7 @@ func New(cfg *Config) *Service {
 	}
 	if s.Followers != nil {
 		s.runPeriodically(ctx, proxyReturnInterval, func(time.Time) { s.returnToLocalReplicas(ctx) })
+		s.tasks.Go(func() { s.levelReplicas(ctx) })
 	}
 	if caches := s.cacheDirectory(); caches != nil {
 		s.tasks.Go(func() { s.caches.Run(ctx, caches.CacheShards) })

@@ -122,6 +122,8 @@ type Subscription struct {
 	// OutOfZone is set by the protocol if a follower in the subscriber's zone may become readable.
 	OutOfZone bool
 
+	movableIn *stream.Stream // nil unless AllowMove had an effect
+
 	origin    *origin     // nil unless PrefersLocalReplica
 	returning atomic.Bool // whether the subscription was stopped in order to leave its fed shard
 	egress    *egress.Conn

@@ -204,7 +204,7 @@ func TestProxiedSubscribersReturnToTheLocalReplica(t *testing.T) {
 				_, err := c.z.Broker().Admin().UpdateStream(brokertest.Bounded(t), brokertest.Named("s"), admin.StreamChange{Queue: &admin.Queue{OnFull: "CatchUp"}})
 				testkit.Must(t, err)
 				c.lead(c.Node(leader))
-				for range 16 {
+				for range 3 {
 					time.Sleep(2 * time.Second)
 					c.round()
 				}

@@ -1,5 +1,6 @@
 // Package followers lets the followers of Quorum shards serve subscribers. The leader selects a follower. That follower admits
-// the subscriber, and evicts it when it falls behind.
+// the subscriber, and evicts it when it falls behind. A replica with many more subscribers than another sends some back to the
+// leader.
 //
 // Invariants:
 //   - A read begins only after the follower has applied every entry that was committed when the read was requested.

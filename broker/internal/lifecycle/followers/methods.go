@@ -16,6 +16,7 @@ const (
 	methodIndex   method[uint32, uint64]              = "reads.index"   // a follower asks the leader for a confirmed commit index
 	methodCheck   method[uint32, bool]                = "reads.check"   // the leader asks whether a follower can serve
 	methodCount   method[[]ShardID, []int]            = "reads.count"   // any broker asks how many subscriptions a follower serves
+	methodLoad    method[ShardID, int]                = "reads.load"    // a crowded replica asks how many subscriptions another has
 	methodCommits method[[]uint32, map[uint32]uint64] = "reads.commits" // a follower asks a voter for its commit indexes
 )
 

@@ -59,6 +59,7 @@ func New(cfg Config) *Service {
 	}
 	methodIndex.handle(cfg.Peers, s.confirmedIndex)
 	methodCount.handle(cfg.Peers, s.count)
+	methodLoad.handle(cfg.Peers, s.load)
 	methodCheck.handle(cfg.Peers, func(ctx context.Context, group uint32) (bool, error) { return s.catchUp(ctx, group) == nil, nil })
 	methodCommits.handle(cfg.Peers, func(_ context.Context, groups []uint32) (map[uint32]uint64, error) {
 		s.announcePromptly(groups...)

@@ -1,7 +1,6 @@
 package followers
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -25,7 +24,7 @@ const (
 // Spread runs on a shard's leader, which has served subscriptions. It returns the follower that should serve the next one
 // because it has fewer, or nil if the leader should. A subscriber in the leader's zone stays in that zone.
 func (s *Service) Spread(ctx context.Context, st *stream.Stream, shard uint32, zone string, served int) *stream.Elsewhere {
-	if served < cmp.Or(s.cfg.SpreadThreshold, defaultSpreadThreshold) || !s.cfg.Cluster.Serves(capability.FollowerReads) {
+	if served < s.spreadThreshold() || !s.cfg.Cluster.Serves(capability.FollowerReads) {
 		return nil
 	}
 	set, ok := s.replicasOf(st, shard)

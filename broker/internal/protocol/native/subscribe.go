@@ -85,6 +85,7 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 	if at.Shard == nil {
 		if m.Follower {
 			if sub := src.RegisterOnFollower(at, s.subscribeOptions(m)); sub != nil {
+				sub.AllowMove(st)
 				return sub, st, nil
 			}
 		}
@@ -101,6 +102,9 @@ func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) 
 	if err == nil {
 		sub.OutOfZone = outOfZone
 		src.PreferLocalReplica(sub, &at)
+		if m.Spread && !outOfZone && !s.svc.MayFollow(st, index, m.Zone) { // a subscriber in the leader's zone would return
+			sub.AllowMove(st)
+		}
 		return sub, st, nil
 	}
 	if errors.Is(err, stream.ErrNotLeader) { // the shard has moved since it was resolved
