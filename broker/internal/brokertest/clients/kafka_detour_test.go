@@ -48,6 +48,8 @@ func TestBusyConsumerIsSentToTheLeader(t *testing.T) {
 
 func withOneGroup(cfg *broker.Config) { cfg.Cluster.Groups = 1 }
 
+func withSharedAddress(cfg *broker.Config) { cfg.Kafka.Advertise = "kafka.example.com:9092" }
+
 // createOrders creates the topic "orders" with one partition, and returns its leader and a follower.
 func (f *kafkaFixture) createOrders() (leader, follower *simcluster.Node) {
 	f.createStream("orders", 1)
@@ -106,7 +108,9 @@ func TestKafkaClientsFollowALeaderMove(t *testing.T) {
 						time.Sleep(400 * time.Millisecond) // the consumer has no fetch in flight if it has not polled the last one
 					}
 				}
-				exchange(2)
+				exchange(1)
+				time.Sleep(15 * time.Second) // franz-go refreshes its metadata again soon after its start
+				exchange(1)
 				f.transferOrders(follower)
 				exchange(18)
 				const forwarded, proxied = "felix_forwarded_publishes_total{written}", "felix_relay_records_total"
@@ -216,7 +220,7 @@ func TestOnlyProducersThatKeepTheirOrderAreRedirected(t *testing.T) {
 				equal(t, "stored values", direct.storedValues(), strings.Join(want, " "))
 			}, withOneGroup, func(cfg *broker.Config) {
 				if tc.sharedAddress {
-					cfg.Kafka.Advertise = "kafka.example.com:9092"
+					withSharedAddress(cfg)
 				}
 			})
 		})

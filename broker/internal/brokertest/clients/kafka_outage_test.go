@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -23,7 +24,7 @@ type shardOutage struct {
 }
 
 // forEachOutage runs a test through a broker and through a relay, with a victim that is killed or powered off.
-func forEachOutage(t *testing.T, shards int, test func(*testing.T, *kafkaFixture, shardOutage)) {
+func forEachOutage(t *testing.T, shards int, test func(*testing.T, *kafkaFixture, shardOutage), change ...func(*broker.Config)) {
 	t.Helper()
 	t.Parallel()
 	ends := map[string]func(*simcluster.Node){"killed": (*simcluster.Node).Kill, "powered off": (*simcluster.Node).PowerOff}
@@ -41,7 +42,7 @@ func forEachOutage(t *testing.T, shards int, test func(*testing.T, *kafkaFixture
 						o.site = f.AddRelay("r1", []*simcluster.Node{at}, withKafka).Start()
 					}
 					test(t, f, o)
-				})
+				}, change...)
 			})
 		}
 	}
@@ -50,7 +51,7 @@ func forEachOutage(t *testing.T, shards int, test func(*testing.T, *kafkaFixture
 // Responses are sent in order, and librdkafka retries a failed partition on the connection that serves the others.
 func TestRetriesForAnUnavailableShardDoNotDelayOtherPartitions(t *testing.T) {
 	testkit.Long(t)
-	forEachOutage(t, consumedShards, testShardOutage)
+	forEachOutage(t, consumedShards, testShardOutage, withSharedAddress) // otherwise the consumer is sent to the leaders
 }
 
 const consumedShards, producedShards = 12, 6
