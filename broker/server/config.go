@@ -134,6 +134,7 @@ type Config struct {
 	MaxSubscriptions int
 	// AuthTimeout is the time after which a connection is closed if none of its streams has authenticated. Defaults to
 	// 10 s. While over three quarters of the connection slots are in use, new connections get a tenth of this time.
+	// While handshakes are queued and a slot is free, up to 25 s do not count.
 	AuthTimeout time.Duration
 	// IdleTimeout is the time after which a connection that receives nothing is closed. The server sends keep-alives
 	// after a third of this time, and assigns probe intervals below that. If it is unset, it is 30 s, but up to 78 s

@@ -20,14 +20,20 @@ const (
 	// maxCostDeviation is the factor by which the measured cost may differ from the estimate. It limits the effect of
 	// other work that starts or ends during a burst.
 	maxCostDeviation = 3
+	// quotaRefresh is how often the CPU quota is read, because a running container can be resized.
+	quotaRefresh = 30 * time.Second
 )
 
 // costMeter measures the CPU time that a client's handshake, authentication and subscription take. It divides the
 // process's additional CPU time during bursts of new connections by their number, so the result includes the kernel,
 // garbage collection and the mix of transports. It is not safe for concurrent use.
 type costMeter struct {
-	cpuTime  func() time.Duration
-	estimate func() time.Duration // the cost until a burst has been measured
+	cpuTime   func() time.Duration
+	estimate  func() time.Duration // the cost until a burst has been measured
+	readQuota func() float64
+
+	quota   float64 // in cores
+	quotaAt time.Time
 
 	sampledAt  time.Time
 	sampledCPU time.Duration
@@ -39,7 +45,10 @@ type costMeter struct {
 }
 
 func newCostMeter() costMeter {
-	return costMeter{cpuTime: cputime.Used, estimate: sync.OnceValue(estimateConnectCost), sampledAt: time.Now(), sampledCPU: cputime.Used()}
+	return costMeter{
+		cpuTime: cputime.Used, estimate: sync.OnceValue(estimateConnectCost), readQuota: cputime.Quota,
+		sampledAt: time.Now(), sampledCPU: cputime.Used(),
+	}
 }
 
 // estimateConnectCost derives the cost from this host's speed. The fastest of several runs excludes preemptions.
@@ -80,4 +89,13 @@ func (m *costMeter) cost() time.Duration {
 		return estimate
 	}
 	return min(max(m.average, estimate/maxCostDeviation), estimate*maxCostDeviation)
+}
+
+// cores returns the CPU that is available for new connections. GOMAXPROCS, from which the turns are derived, follows a
+// CPU quota only down to two cores.
+func (m *costMeter) cores(now time.Time) float64 {
+	if m.quotaAt.IsZero() || now.Sub(m.quotaAt) >= quotaRefresh {
+		m.quota, m.quotaAt = m.readQuota(), now
+	}
+	return min(float64(handshakeTurns()), m.quota)
 }

@@ -40,7 +40,7 @@ func TestConnectCostIsMeasuredDuringBursts(t *testing.T) {
 }
 
 func TestOnlyLongBacklogsAreSpread(t *testing.T) {
-	for work, want := range map[time.Duration]time.Duration{2 * time.Second: 0, 15 * time.Second: 20 * time.Second} {
+	for work, want := range map[time.Duration]time.Duration{2 * time.Second: 0, 15 * time.Second: 18 * time.Second} {
 		if got := spreadFor(work); got != want {
 			t.Errorf("spreadFor(%v) = %v, want %v", work, got, want)
 		}
@@ -49,9 +49,10 @@ func TestOnlyLongBacklogsAreSpread(t *testing.T) {
 
 func TestWebSocketsReceiveTheMeasuredSpread(t *testing.T) {
 	withSockets(t, egress.Config{}, func(t *testing.T, h *harness) {
-		const crowd, shareMS, wantMS = 2 * minBurst, 50, 1400
-		p, cost := h.server.probes, shareMS*time.Millisecond*time.Duration(handshakeTurns())
+		const crowd, costMS, wantMS = 2 * minBurst, 25, 5100
+		p, cost := h.server.probes, costMS*time.Millisecond
 		p.mu.Lock()
+		p.meter.readQuota = func() float64 { return 0.25 }
 		p.meter.estimate = func() time.Duration { return 2 * cost }
 		p.meter.cpuTime = func() time.Duration { return p.meter.sampledCPU + time.Duration(p.meter.arrivals)*cost }
 		p.mu.Unlock()

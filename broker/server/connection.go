@@ -41,8 +41,8 @@ type connection struct {
 	path     clientPath // detects a dead network path; used only by Server.watchPaths
 	sessions sync.WaitGroup
 
-	authenticated    chan struct{}              // closed when the first stream has authenticated
-	authDeadline     atomic.Pointer[time.Timer] // nil once it is stopped
+	authenticated    chan struct{}               // closed when the first stream has authenticated
+	stopAuthTimer    atomic.Pointer[func() bool] // nil once it is called
 	authOnce         sync.Once
 	unauthenticated  chan struct{} // semaphore for the streams that are read before authentication
 	earlyStreamCount atomic.Int64  // number of streams that were opened before authentication
@@ -64,7 +64,7 @@ func (s *Server) serveConn(link transport.Conn, peer string) {
 	if s.connLimiter.crowded() {
 		timeout /= crowdedShare
 	}
-	c.authDeadline.Store(time.AfterFunc(timeout, c.closeIfUnauthenticated))
+	c.stopAuthTimer.Store(new(s.socket.timeouts.after(link.RemoteAddr(), timeout, c.closeIfUnauthenticated)))
 	link.HandleStreams(c.acceptStream, func() {
 		c.stopAuthDeadline()
 		c.sessions.Wait()
@@ -127,8 +127,8 @@ func (c *connection) Authenticated() {
 }
 
 func (c *connection) stopAuthDeadline() {
-	if t := c.authDeadline.Swap(nil); t != nil {
-		t.Stop()
+	if stop := c.stopAuthTimer.Swap(nil); stop != nil {
+		(*stop)()
 	}
 }
 

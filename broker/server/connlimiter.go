@@ -75,6 +75,10 @@ type connSlot struct {
 	established bool
 }
 
+func newConnSlot(remote net.Addr) *connSlot {
+	return &connSlot{addr: addrOf(remote), isTCP: remote.Network() == "tcp"}
+}
+
 // bytes estimates the memory of an idle connection.
 func (s *connSlot) bytes() int64 {
 	if s.isTCP {
@@ -86,7 +90,7 @@ func (s *connSlot) bytes() int64 {
 // admit takes a connection slot and releases it when ctx ends, even during the handshake. If the client should
 // receive the error, it is a *transport.Refusal.
 func (l *connLimiter) admit(ctx context.Context, remote net.Addr) (context.Context, error) {
-	slot := &connSlot{addr: addrOf(remote), isTCP: remote.Network() == "tcp"}
+	slot := newConnSlot(remote)
 	if err := l.acquire(slot); err != nil {
 		l.warnings[errors.Unwrap(err)].Do(func() {
 			l.log.Warn("rejecting connections at a connection limit", slog.String("remote", remote.String()), slog.Any("error", err))
@@ -107,11 +111,24 @@ func (l *connLimiter) verifyAddress(net.Addr) bool {
 	return l.total-l.established >= max(minVerifyHandshakes, l.max/verifyShare)
 }
 
-// inBurst reports whether many handshakes are in progress.
-func (l *connLimiter) inBurst() bool {
+// handshakes returns the number of handshakes in progress.
+func (l *connLimiter) handshakes() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.total-l.established >= minBurst
+	return l.total - l.established
+}
+
+// freeSlots returns how many more connections like remote's the limits allow.
+func (l *connLimiter) freeSlots(remote net.Addr) int {
+	slot := newConnSlot(remote)
+	inMemory := (l.memory.LimitFor(memory.Connections) - l.memory.Used(memory.Connections)) / slot.bytes()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	free := min(l.max-l.total, l.perAddr-l.byAddr[slot.addr])
+	if slot.isTCP {
+		free = min(free, l.maxTCP-l.tcp)
+	}
+	return int(max(min(int64(free), inMemory), 0))
 }
 
 // hasQUIC reports whether there is a QUIC connection.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"net"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,6 +18,10 @@ import (
 // maxHandshakeTurn limits how long a handshake holds a turn. A turn normally ends sooner, when the server has computed
 // its response. The limit applies if the server first needs more from the peer, such as a client certificate.
 const maxHandshakeTurn = 2 * time.Millisecond
+
+// backlogTail is how long a backlog lasts after a handshake has waited for a turn. It bridges the moments in which the
+// waiting work is in the kernel, in quic-go or in the scheduler.
+const backlogTail = time.Second
 
 var (
 	errHandshakeWait = errors.New("server: too many handshakes are waiting")
@@ -30,6 +36,9 @@ type handshakeQueue struct {
 	closed   chan struct{}
 	close    func() // fails all waits; idempotent
 	deferred prometheus.Counter
+
+	waiting  atomic.Int64
+	lastWait atomic.Pointer[time.Time] // when a wait last ended; nil if none has
 }
 
 func newHandshakeQueue(turns int, deferred prometheus.Counter) *handshakeQueue {
@@ -38,15 +47,23 @@ func newHandshakeQueue(turns int, deferred prometheus.Counter) *handshakeQueue {
 	return q
 }
 
+// backlogged reports whether a handshake waits for a turn, or has just waited.
+func (q *handshakeQueue) backlogged() bool {
+	if q.waiting.Load() > 0 {
+		return true
+	}
+	last := q.lastWait.Load()
+	return last != nil && time.Since(*last) < backlogTail
+}
+
 // handshakeTurns returns the number of concurrent turns, which is half of the cores.
 func handshakeTurns() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
 // handshakeLine contains the waiting handshakes of one listener, in order of arrival. Only the first of each line
 // competes for a turn, so a burst on one transport does not starve the others.
 type handshakeLine struct {
-	queue   *handshakeQueue
-	first   chan struct{} // semaphore with one slot
-	maxWait time.Duration
+	queue *handshakeQueue
+	first chan struct{} // semaphore with one slot
 	// byAddress, if set, has semaphores with one slot, to which addresses are hashed. Only one handshake of each competes
 	// for the first place, so a burst from one address does not starve the others.
 	byAddress []chan struct{}
@@ -69,9 +86,16 @@ func (l *handshakeLine) semaphoreOf(remote net.Addr) chan struct{} {
 	return l.byAddress[maphash.Comparable(l.seed, addrOf(remote))%addressLines]
 }
 
-// newLine returns a line whose handshakes fail after waiting for maxWait. The connection limits bound its length.
-func (q *handshakeQueue) newLine(maxWait time.Duration) *handshakeLine {
-	return &handshakeLine{queue: q, first: make(chan struct{}, 1), maxWait: maxWait}
+// newLine returns a line whose handshakes fail after waiting for maxQueueWait. The connection limits bound its length.
+func (q *handshakeQueue) newLine() *handshakeLine {
+	return &handshakeLine{queue: q, first: make(chan struct{}, 1)}
+}
+
+type turnWaitKey struct{}
+
+// withTurnWait returns a context whose handshake waits for d instead of maxQueueWait.
+func withTurnWait(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, turnWaitKey{}, d)
 }
 
 // admit makes the handshakes of outer wait in the line, and returns outer. The configure callback runs during the turn
@@ -108,7 +132,13 @@ func (l *handshakeLine) awaitTurn(ctx context.Context, peer interface{ RemoteAdd
 	case q.turns <- struct{}{}:
 	default:
 		q.deferred.Inc()
-		ctx, cancel := context.WithTimeout(ctx, l.maxWait)
+		q.waiting.Add(1)
+		defer func() {
+			q.lastWait.Store(new(time.Now()))
+			q.waiting.Add(-1)
+		}()
+		wait, _ := ctx.Value(turnWaitKey{}).(time.Duration)
+		ctx, cancel := context.WithTimeout(ctx, cmp.Or(wait, maxQueueWait))
 		defer cancel()
 		if l.byAddress != nil {
 			own := l.semaphoreOf(peer.RemoteAddr())

@@ -35,13 +35,17 @@ func (h *harness) connect(name string, conf *tls.Config) (transport.Conn, error)
 		h.t.Cleanup(func() { _ = c.CloseWithError(0, "") })
 		return c, nil
 	}
+	return h.connectQUIC(conf, nil)
+}
+
+func (h *harness) connectQUIC(conf *tls.Config, settings *quic.Config) (transport.Conn, error) {
 	socket, err := h.clientHost.ListenPacket("127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
 	endpoint := &quic.Transport{Conn: socket}
 	h.t.Cleanup(func() { testkit.Must(h.t, errors.Join(endpoint.Close(), socket.Close())) })
-	c, err := endpoint.Dial(h.t.Context(), h.server.Addr(), conf, nil)
+	c, err := endpoint.Dial(h.t.Context(), h.server.Addr(), conf, settings)
 	if err != nil {
 		return nil, err
 	}
@@ -119,9 +123,9 @@ func TestSilentPeersHoldNoHandshakeTurn(t *testing.T) {
 
 func handshakeWait(cfg *Config, transport string) time.Duration {
 	if transport == "tcp" {
-		return tcpHandshakeWait
+		return maxQueueWait
 	}
-	return quicHandshakeWait(cfg)
+	return handshakeTimeout(cfg) / 2
 }
 
 func TestWaitForAHandshakeTurnIsLimited(t *testing.T) {
@@ -176,7 +180,7 @@ func (p peerAt) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 
 
 func TestAddressesAlternateInTheHandshakeLine(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		line := newHandshakeQueue(1, prometheus.NewCounter(prometheus.CounterOpts{Name: "deferred"})).newLine(time.Minute).alternateAddresses()
+		line := newHandshakeQueue(1, prometheus.NewCounter(prometheus.CounterOpts{Name: "deferred"})).newLine().alternateAddresses()
 		burst, other := peerAt{1}, peerAt{2}
 		for line.semaphoreOf(other.RemoteAddr()) == line.semaphoreOf(burst.RemoteAddr()) {
 			other.last++

@@ -15,7 +15,6 @@ import (
 	"felix.dev/felix/broker/internal/protocol/httpapi"
 	"felix.dev/felix/broker/internal/protocol/kafka"
 	"felix.dev/felix/broker/metrics"
-	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport"
 	"felix.dev/felix/internal/transport/tcpmux"
 )
@@ -50,14 +49,6 @@ func tlsConfig(cfg *Config, line *handshakeLine) *tls.Config {
 // handshakeTimeout returns the time limit of a handshake. It grows with AuthTimeout so that it can be raised.
 func handshakeTimeout(cfg *Config) time.Duration { return max(5*time.Second, cfg.AuthTimeout/2) }
 
-// tcpHandshakeWait is how long a TCP handshake may wait for its turn. It equals the longest default dial timeout of Go
-// clients, because a client that is dropped earlier repeats its work and joins the end of the line.
-const tcpHandshakeWait = wire.MaxProbeInterval
-
-// quicHandshakeWait is the same for QUIC, whose clients mostly wait before their handshakes begin. It stays below the
-// handshake timeout, which quic-go cannot suspend.
-func quicHandshakeWait(cfg *Config) time.Duration { return handshakeTimeout(cfg) / 2 }
-
 // socket is the client port: the UDP socket with its QUIC endpoint, and the TCP listener. It also owns the HTTP
 // listener.
 type socket struct {
@@ -70,6 +61,7 @@ type socket struct {
 	network   Network
 
 	handshakes *handshakeQueue
+	timeouts   clientTimeouts
 }
 
 // disableBufferWarning stops quic-go from printing its own warning about small socket buffers, which the broker already
@@ -106,18 +98,21 @@ func listen(ctx context.Context, cfg *Config, limiter *connLimiter, w *windows, 
 		ReadBuffer: report.ReadBuffer, WriteBuffer: report.WriteBuffer, WantedBuffer: report.Wanted,
 	}}
 	s.handshakes = newHandshakeQueue(handshakeTurns(), m.Sessions.HandshakesDeferred)
+	s.timeouts = clientTimeouts{s.handshakes, limiter}
 	if tcp != nil {
-		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg, s.handshakes.newLine(tcpHandshakeWait).alternateAddresses()), tcpConfig(cfg, w), limiter.admit)
+		mux := tcpConfig(cfg, w)
+		mux.HandshakeTimer = s.timeouts.after
+		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg, s.handshakes.newLine().alternateAddresses()), mux, limiter.admit)
 		s.listeners = append(s.listeners, s.tcp)
 	}
-	line := s.handshakes.newLine(quicHandshakeWait(cfg))
+	line := s.handshakes.newLine()
 	s.transport = &quic.Transport{
 		Conn:              conn,
 		StatelessResetKey: cfg.StatelessResetKey,
 		// Blocking here delays only new connections, which have no state yet. quic-go queues 1,024 of their packets and
 		// drops further ones, which clients retransmit.
 		ConnContext: func(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
-			admitted, err := limiter.connContext(ctx, info)
+			admitted, err := limiter.connContext(s.timeouts.limitQUICTurn(ctx, info.RemoteAddr, handshakeTimeout(cfg)), info)
 			if err == nil {
 				line.awaitEmpty(ctx)
 			}
@@ -125,7 +120,7 @@ func listen(ctx context.Context, cfg *Config, limiter *connLimiter, w *windows, 
 		},
 		VerifySourceAddress: limiter.verifyAddress,
 	}
-	listener, err := s.transport.Listen(tlsConfig(cfg, line), withBurstTimeout(quicConfig(cfg, w), limiter))
+	listener, err := s.transport.Listen(tlsConfig(cfg, line), s.timeouts.configureQUIC(quicConfig(cfg, w)))
 	if err != nil {
 		s.close()
 		return nil, fmt.Errorf("server: listen on %s: %w", cfg.Addr, err)

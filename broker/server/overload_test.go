@@ -1,36 +1,12 @@
 package server
 
 import (
-	"log/slog"
-	"net"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/quic-go/quic-go"
-
-	"felix.dev/felix/broker/metrics"
 )
-
-func TestBurstExtendsHandshakeTimeoutUntilSlotsAreScarce(t *testing.T) {
-	m, err := metrics.New(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	const usual = 5 * time.Second
-	for handshakes, want := range map[int]time.Duration{0: usual, 31: usual, 32: 25 * time.Second, 74: 25 * time.Second, 76: usual} {
-		limiter := newConnLimiter(100, 100, m.Sessions.Rejected, slog.New(slog.DiscardHandler))
-		for range handshakes {
-			if err := limiter.acquire(&connSlot{}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		got, err := withBurstTimeout(&quic.Config{HandshakeIdleTimeout: usual}, limiter).GetConfigForClient(&quic.ClientInfo{RemoteAddr: &net.UDPAddr{}})
-		if err != nil || got.HandshakeIdleTimeout != want {
-			t.Errorf("configuration during %d handshakes: got %+v, %v, want a timeout of %v", handshakes, got, err, want)
-		}
-	}
-}
 
 func TestBacklogDelaysPathFailure(t *testing.T) {
 	for _, tt := range []struct {

@@ -10,16 +10,13 @@ import (
 const (
 	// minRedialSpread is the spread up to which all subscribers reconnect at once.
 	minRedialSpread = 500 * time.Millisecond
-	// harmlessBacklog is the work that may queue up before handshakes time out and have to be repeated.
-	harmlessBacklog = 2500 * time.Millisecond
+	// harmlessBacklog is the work that may queue up before clients spend much time on retransmissions.
+	harmlessBacklog = 3 * time.Second
 )
 
 // spreadFor returns the spread for reconnects that keep the broker busy for the given time. Only the work beyond a
 // harmless backlog is spread, with a margin, so that a small crowd returns as fast as the broker can serve it.
-func spreadFor(work time.Duration) time.Duration {
-	small, large := 2*(work-harmlessBacklog), work*3/2-harmlessBacklog
-	return max(min(small, large), 0)
-}
+func spreadFor(work time.Duration) time.Duration { return max(work-harmlessBacklog, 0) * 3 / 2 }
 
 // spreadOutdated reports whether two spreads differ by more than a third of the larger.
 func spreadOutdated(assigned, current time.Duration) bool {
@@ -40,7 +37,7 @@ func (p *probeSchedule) currentSpread() time.Duration {
 	}
 	spread := crowd * p.fixedCost
 	if p.fixedCost == 0 && crowd >= minBurst {
-		spread = spreadFor(crowd * p.meter.cost() / time.Duration(handshakeTurns()))
+		spread = spreadFor(time.Duration(float64(crowd*p.meter.cost()) / p.meter.cores(time.Now())))
 	}
 	if spread <= minRedialSpread {
 		return 0

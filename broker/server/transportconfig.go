@@ -28,21 +28,6 @@ func quicConfig(cfg *Config, w *windows) *quic.Config {
 	}
 }
 
-// withBurstTimeout lets the handshakes of a burst take as long as reconnecting clients wait, while connection slots are
-// plentiful. quic-go abandons a handshake without notifying the client, which completes its half and then starts again.
-// That repeated work would prolong the overload.
-func withBurstTimeout(usual *quic.Config, limiter *connLimiter) *quic.Config {
-	outer, burst := usual.Clone(), usual.Clone()
-	burst.HandshakeIdleTimeout = max(usual.HandshakeIdleTimeout, tcpHandshakeWait)
-	outer.GetConfigForClient = func(info *quic.ClientInfo) (*quic.Config, error) {
-		if limiter.inBurst() && !limiter.nearLimit(info.RemoteAddr) {
-			return burst, nil
-		}
-		return usual, nil
-	}
-	return outer
-}
-
 func tcpConfig(cfg *Config, w *windows) *tcpmux.Config {
 	return &tcpmux.Config{
 		StreamWindow:        min(initialStreamWindow, cfg.StreamWindow),

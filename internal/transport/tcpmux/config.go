@@ -1,6 +1,7 @@
 package tcpmux
 
 import (
+	"net"
 	"time"
 
 	"felix.dev/felix/internal/transport"
@@ -36,6 +37,8 @@ type Config struct {
 	// HandshakeTimeout is the time after which a Listener closes a socket whose handshake is incomplete. It starts again
 	// when the TLS configuration's GetConfigForClient returns, which must limit its own wait. Defaults to 5s.
 	HandshakeTimeout time.Duration
+	// HandshakeTimer, if set, replaces time.AfterFunc for HandshakeTimeout. stop reports whether it prevented the call.
+	HandshakeTimer func(remote net.Addr, timeout time.Duration, expire func()) (stop func() bool)
 	// OnAcceptError, if set, is called at most once a minute with an accept error. The Listener keeps accepting.
 	OnAcceptError func(error)
 }

@@ -19,6 +19,7 @@ func Dial(ctx context.Context, from network.Host, addr string, tlsConf *tls.Conf
 	if err != nil {
 		return nil, err
 	}
+	preferBBR(raw)
 	c := newConn(context.WithoutCancel(ctx), raw, clientSide, cfg)
 	c.rtt = time.Since(began)
 	peer, err := c.handshake(ctx, tls.Client(c.socket, withProtocol(tlsConf)))

@@ -38,6 +38,7 @@ type Listener struct {
 
 // NewListener serves inner and takes ownership of it. If admit is nil, all connections are admitted.
 func NewListener(inner net.Listener, tlsConf *tls.Config, cfg *Config, admit AdmitFunc) *Listener {
+	preferBBR(inner)
 	l := &Listener{inner: inner, tls: withProtocol(tlsConf), cfg: cfg, admit: admit, ready: make(chan *Conn)}
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	l.tasks.Go(l.run)
@@ -85,15 +86,21 @@ func (l *Listener) handshake(c *Conn) (settings, error) {
 	ctx, cancel := context.WithCancel(l.ctx)
 	defer cancel()
 	timeout := cmp.Or(l.cfg.HandshakeTimeout, handshakeTimeout)
-	limit := handshakeLimit{time.AfterFunc(timeout, cancel), timeout}
-	defer limit.timer.Stop()
+	limit := &handshakeLimit{start: func() func() bool {
+		if l.cfg.HandshakeTimer == nil {
+			return time.AfterFunc(timeout, cancel).Stop
+		}
+		return l.cfg.HandshakeTimer(c.socket.RemoteAddr(), timeout, cancel)
+	}}
+	limit.stop = limit.start()
+	defer func() { limit.stop() }()
 	return c.handshake(context.WithValue(ctx, handshakeLimitKey{}, limit), tls.Server(c.socket, l.tls))
 }
 
 // handshakeLimit ends a handshake whose client is too slow. The handshake's context carries it.
 type handshakeLimit struct {
-	timer   *time.Timer
-	timeout time.Duration
+	start func() (stop func() bool)
+	stop  func() bool
 }
 
 type handshakeLimitKey struct{}
@@ -101,11 +108,11 @@ type handshakeLimitKey struct{}
 // suspendHandshakeLimit stops the time limit of ctx's handshake while the server itself delays it. The returned function
 // starts the limit again.
 func suspendHandshakeLimit(ctx context.Context) (restart func()) {
-	limit, ok := ctx.Value(handshakeLimitKey{}).(handshakeLimit)
-	if !ok || !limit.timer.Stop() {
+	limit, ok := ctx.Value(handshakeLimitKey{}).(*handshakeLimit)
+	if !ok || !limit.stop() {
 		return func() {}
 	}
-	return func() { limit.timer.Reset(limit.timeout) }
+	return func() { limit.stop = limit.start() }
 }
 
 // refuse completes the handshake with settings that allow no streams, and then closes the connection with the reason.

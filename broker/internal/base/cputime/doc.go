@@ -1,2 +1,2 @@
-// Package cputime reports the CPU time of this process. It has no state, and is safe for concurrent use.
+// Package cputime reports the CPU time and the CPU quota of this process. It has no state, and is safe for concurrent use.
 package cputime

@@ -1,0 +1,120 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/internal/testkit"
+)
+
+// queueHandshakes occupies all turns, and keeps a handshake waiting for one, during d or until the test ends.
+func (h *harness) queueHandshakes(d time.Duration) {
+	release, line := h.occupyTurns(), h.server.socket.handshakes.newLine()
+	ctx, cancel := context.WithTimeout(h.t.Context(), d)
+	var waiter sync.WaitGroup
+	waiter.Go(func() {
+		defer release()
+		defer cancel()
+		for ctx.Err() == nil {
+			_, _ = line.awaitTurn(ctx, peerAt{1})
+		}
+	})
+	h.t.Cleanup(waiter.Wait)
+	time.Sleep(time.Millisecond)
+}
+
+func checkDuration(t *testing.T, operation string, got, want time.Duration) {
+	t.Helper()
+	if (got - want).Abs() > backlogTail {
+		t.Errorf("%s after %v, want about %v", operation, got, want)
+	}
+}
+
+func TestBacklogDoesNotCountAgainstAuthentication(t *testing.T) {
+	for name, tt := range map[string]struct {
+		slots         int
+		backlog, want time.Duration
+	}{
+		"no backlog":      {8, 0, 10 * time.Second},
+		"backlog":         {8, 15 * time.Second, 25500 * time.Millisecond},
+		"endless backlog": {8, time.Hour, 10*time.Second + maxQueueWait},
+		"no free slot":    {1, time.Hour, 10 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachTransport(t, func(t *testing.T, name string) {
+				h := start(t, func(c *Config) { c.MaxConnectionsPerAddress = tt.slots })
+				c, err := h.connect(name, clientTLS())
+				testkit.Must(t, err)
+				began := time.Now()
+				h.queueHandshakes(tt.backlog)
+				<-c.Context().Done()
+				checkDuration(t, "a connection without a token was closed", time.Since(began), tt.want)
+			})
+		})
+	}
+}
+
+func TestBacklogDoesNotCountAgainstATCPHandshake(t *testing.T) {
+	for backlog, want := range map[time.Duration]time.Duration{0: 5 * time.Second, time.Hour: 5*time.Second + maxQueueWait} {
+		simulate(t, func(t *testing.T) {
+			h := start(t, nil)
+			h.queueHandshakes(backlog)
+			began := time.Now()
+			silent, err := h.clientHost.DialContext(t.Context(), "tcp", h.server.Addr().String())
+			testkit.Must(t, err)
+			defer silent.Close()
+			_, _ = silent.Read(make([]byte, 1))
+			checkDuration(t, "a silent socket was closed", time.Since(began), want)
+		})
+	}
+}
+
+// The first handshake to wait blocks the others in quic-go's queue, where their Retry tokens age.
+func TestQUICHandshakesOutlastABacklog(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const backlog = 20 * time.Second
+		h := start(t, func(c *Config) { c.MaxConnections, c.MaxConnectionsPerAddress = 1000, 1000 })
+		for range minVerifyHandshakes {
+			testkit.Must(t, h.server.connLimiter.acquire(&connSlot{}))
+		}
+		h.queueHandshakes(backlog)
+		var clients sync.WaitGroup
+		for range 3 {
+			clients.Go(func() {
+				began := time.Now()
+				if _, err := h.connectQUIC(clientTLS(), &quic.Config{HandshakeIdleTimeout: maxQueueWait}); err != nil {
+					t.Errorf("handshake during a backlog of %v: got %v after %v, want success", backlog, err, time.Since(began))
+				}
+			})
+		}
+		clients.Wait()
+	})
+}
+
+func TestLongQUICHandshakesLeaveSlotsFree(t *testing.T) {
+	m, err := metrics.New(nil)
+	testkit.Must(t, err)
+	const usual, long = 5 * time.Second, 30 * time.Second
+	for _, tt := range []struct {
+		established, handshakes int
+		want                    time.Duration
+	}{{0, 0, usual}, {0, 31, usual}, {0, 32, long}, {0, 749, long}, {0, 750, usual}, {900, 74, long}, {900, 75, usual}} {
+		limiter := newConnLimiter(1000, 1000, m.Sessions.Rejected, slog.New(slog.DiscardHandler))
+		for range tt.established + tt.handshakes {
+			testkit.Must(t, limiter.acquire(&connSlot{}))
+		}
+		limiter.established = tt.established
+		outer := clientTimeouts{newHandshakeQueue(1, nil), limiter}.configureQUIC(&quic.Config{HandshakeIdleTimeout: usual})
+		got, err := outer.GetConfigForClient(&quic.ClientInfo{RemoteAddr: &net.UDPAddr{}})
+		if err != nil || got.HandshakeIdleTimeout != tt.want {
+			t.Errorf("configuration with %+v: got %+v, %v", tt, got, err)
+		}
+	}
+}
