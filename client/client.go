@@ -22,7 +22,7 @@ type Client struct {
 	// tokenReplaced wakes renewTokens when a broker has accepted a token that renewTokens may not know.
 	tokenReplaced chan struct{}
 
-	// extendsDials is set if the dial timeout is a default. redialTimeout is then the probe interval or redial spread of
+	// extendsDials is set if the dial timeout is a default. redialTimeout is then conn.redialTimeout of
 	// the last connection that closed, or 0 once another has opened.
 	extendsDials  bool
 	redialTimeout atomic.Int64

@@ -19,6 +19,9 @@ import (
 type conn struct {
 	pool.Conn
 	client *Client
+	// opened is when the handshake completed, and dialTimeout is the limit that it had.
+	opened      time.Time
+	dialTimeout time.Duration
 	// flags and features are the capabilities that the broker advertised on the first stream. They apply to all streams
 	// of the connection.
 	flags      wire.Flags
@@ -57,9 +60,23 @@ func (c *Client) serveConn(cn *conn) {
 	}
 	c.redialTimeout.Store(0)
 	cn.acceptEvents()
-	if c.extendsDials {
-		c.redialTimeout.Store(int64(max(cn.ProbeInterval(), min(cn.RedialSpread(), wire.MaxProbeInterval))))
+	c.redialTimeout.Store(int64(cn.redialTimeout(time.Now())))
+}
+
+// crowdMemory is how long a new connection passes on the timeout of its own dial. The first clients that return to a
+// broker receive a short probe interval and no spread, although the others are still to come.
+const crowdMemory = time.Minute
+
+// redialTimeout returns how long a dial may take after cn was lost at the given time, or 0 if DialTimeout is fixed.
+func (cn *conn) redialTimeout(lostAt time.Time) time.Duration {
+	if !cn.client.extendsDials {
+		return 0
 	}
+	timeout := max(cn.ProbeInterval(), min(cn.RedialSpread(), wire.MaxProbeInterval))
+	if lostAt.Sub(cn.opened) < crowdMemory {
+		return max(timeout, cn.dialTimeout)
+	}
+	return timeout
 }
 
 // dialTimeout returns the time limit of a dial. A long probe interval or redial spread shows that the lost connection's
@@ -74,12 +91,12 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	timeout := c.dialTimeout()
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %v", timeout))
 	defer cancel()
-	link, err := c.dialer.Dial(ctx, ip, c.tls.config(serverName(c.cfg.ServerName, addr, learned)), c.pool.FailsFast(addr))
+	link, err := c.dialer.Dial(ctx, addr, ip, c.tls.config(serverName(c.cfg.ServerName, addr, learned)), c.pool.FailsFast(addr))
 	if err != nil {
 		return nil, causeOf(ctx, err)
 	}
 	c.tokens.Reload()
-	cn := &conn{Conn: pool.Conn{Addr: addr, Link: link}, client: c, events: eventstream.NewMatcher()}
+	cn := &conn{Conn: pool.Conn{Addr: addr, Link: link}, client: c, opened: time.Now(), dialTimeout: timeout, events: eventstream.NewMatcher()}
 	st, ok, err := cn.openAuthenticated(ctx)
 	if err != nil {
 		cn.Close("authentication failed")

@@ -280,7 +280,8 @@ const (
 	// TransportAuto dials QUIC, and also TCP if QUIC fails or has not connected after 250ms. Each connection uses the
 	// first handshake that completes.
 	TransportAuto Transport = "auto"
-	// TransportPreferTCP is like TransportAuto, but dials TCP first.
+	// TransportPreferTCP is like TransportAuto, but dials TCP first. It suits clients inside a data centre. Later dials
+	// start with the transport that last connected to the address. After QUIC, TCP is tried first again in 5 minutes.
 	TransportPreferTCP Transport = "prefer-tcp"
 )
 

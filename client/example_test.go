@@ -20,6 +20,8 @@ func ExampleDial() {
 		Tenant: "t1",
 		Token:  "eyJhbGciOiJFZERTQSJ9...",
 		CAFile: "/etc/felix/ca.crt",
+		// Inside a data centre, TCP costs less CPU than the default, QUIC.
+		Transport: client.TransportPreferTCP,
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -13,8 +13,8 @@ import (
 
 // Values of SubscribeConfig.ResumeTimeout and WatchConfig.ResumeTimeout.
 const (
-	// DefaultResumeTimeout is the default, unless Config.Device is set. If the timeout is unset, the time over which a
-	// crowded broker spreads its subscribers' reconnects is added.
+	// DefaultResumeTimeout is the default, unless Config.Device is set. If the timeout is unset, it grows to four times
+	// the dial timeout for a crowded broker, and the time over which that broker spreads reconnects is added.
 	DefaultResumeTimeout = 30 * time.Second
 	// ResumeForever retries until the context ends or an error is permanent, even before the subscription has opened.
 	// It also waits for Config.TokenSource or TokenFile to replace an expired token.

@@ -68,11 +68,14 @@ func (r *redialTurn) postponesPoll(addr string) bool {
 	return !awaited && !r.lost.Alive() && r.postpones(addr)
 }
 
+// minResumeDials is the number of dials that may time out in a crowded broker's queue before a subscription ends.
+const minResumeDials = 4
+
 // resumeLimit returns how long the subscription tries to end its current interruption.
 func (s *Subscription) resumeLimit() time.Duration {
 	limit := DefaultResumeTimeout
 	if lost := s.interruption.turn.lost; lost != nil {
-		limit += lost.RedialSpread()
+		limit = max(limit, minResumeDials*lost.redialTimeout(s.interruption.since)) + lost.RedialSpread()
 	}
 	return cmp.Or(s.cfg.ResumeTimeout, limit)
 }

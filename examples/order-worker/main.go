@@ -12,7 +12,8 @@ import (
 )
 
 func main() {
-	var cfg client.Config
+	// Inside a data centre, TCP costs less CPU than the default, QUIC.
+	cfg := client.Config{Transport: client.TransportPreferTCP}
 	addr := flag.String("addr", "127.0.0.1:5000", "address of a broker")
 	flag.StringVar(&cfg.Tenant, "tenant", "dev", "tenant of the streams")
 	flag.StringVar(&cfg.TokenFile, "token-file", "data/dev/token", "file that contains the token")

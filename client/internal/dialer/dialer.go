@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"log/slog"
 	"net"
 	"sync"
@@ -21,8 +20,6 @@ import (
 )
 
 const (
-	// FallbackDelay is how long the preferred transport may take before the other is dialed too.
-	FallbackDelay = 250 * time.Millisecond
 	// uniStreamMargin is the number of event streams allowed beyond the subscription limit, for streams that are cancelled but
 	// not yet closed on both sides.
 	uniStreamMargin = 64
@@ -59,6 +56,7 @@ type Dialer struct {
 	peers     *transport.PeerDialer
 	network   network.Host
 	log       *slog.Logger
+	winners   winners
 	reported  atomic.Bool    // whether a UDP socket has had its limitations logged
 	sockets   sync.WaitGroup // counts the connections whose sockets are open
 }
@@ -84,55 +82,51 @@ func (d *Dialer) listenUDP(ctx context.Context) (net.PacketConn, error) {
 	return socket, err
 }
 
-// Dial connects to a resolved address. If checkPort is set, a QUIC handshake fails as soon as the port is found closed.
-func (d *Dialer) Dial(ctx context.Context, addr string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
-	order := dialOrder(d.transport)
-	var tcpErr error
-	dialTransport := func(ctx context.Context, name string) (transport.Conn, error) {
+// Dial connects to ip, a resolved form of addr. If checkPort is set, a QUIC handshake fails as soon as the port is found
+// closed.
+func (d *Dialer) Dial(ctx context.Context, addr, ip string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
+	// A stopped broker that served TCP must fail the dial. Otherwise, QUIC would reach the broker first when it returns.
+	checkPort = checkPort || d.winners.get(addr, time.Now()) == transportTCP
+	return d.choose(ctx, addr, func(ctx context.Context, name string) (transport.Conn, error) {
 		conf := conf
-		if name != order[0] {
+		if name != d.preferred() {
 			conf = conf.Clone()
 			conf.ClientSessionCache = nil // the cache has one session per server name, so reserve it for the preferred transport
 		}
 		if name == transportTCP {
-			var link transport.Conn
-			link, tcpErr = d.dialTCP(ctx, addr, conf)
-			return link, tcpErr
+			return d.dialTCP(ctx, ip, conf)
 		}
 		if checkPort {
 			var stop func()
-			ctx, stop = whilePortOpen(ctx, d.network, addr)
+			ctx, stop = whilePortOpen(ctx, d.network, ip)
 			defer stop()
 		}
-		return d.dialQUIC(ctx, addr, conf)
-	}
-	if len(order) == 1 {
-		return dialTransport(ctx, d.transport)
-	}
-	link, err := Race(ctx, order, FallbackDelay, dialTransport,
-		func(err error) bool {
-			// If TCP is dialed first, the certificate may be that of another program on the broker's TCP port.
-			return order[0] == transportQUIC && errors.As(err, new(*tls.CertificateVerificationError))
-		},
-		func(late transport.Conn) { _ = late.CloseWithError(0, "another transport was faster") })
-	if failed, ok := errors.AsType[*AllFailedError](err); ok {
-		return nil, errors.Join(failed.Errs...)
-	}
-	if err != nil && errors.As(tcpErr, new(*tls.CertificateVerificationError)) {
-		return nil, errors.Join(tcpErr, err) // QUIC's timeout alone would hide the likely cause
-	}
-	return link, err
+		return d.dialQUIC(ctx, ip, conf)
+	})
 }
 
-// dialOrder returns the transports that a value of Config.Transport dials, in order of preference.
-func dialOrder(setting string) []string {
-	switch setting {
-	case transportAuto:
-		return []string{transportQUIC, transportTCP}
-	case transportPreferTCP:
-		return []string{transportTCP, transportQUIC}
+func (d *Dialer) preferred() string {
+	if d.transport == transportTCP || d.transport == transportPreferTCP {
+		return transportTCP
 	}
-	return []string{setting}
+	return transportQUIC
+}
+
+// choose connects over the transports that Config.Transport allows.
+func (d *Dialer) choose(ctx context.Context, addr string, dial dialFunc) (transport.Conn, error) {
+	switch d.transport {
+	case transportAuto: // remembers nothing, because the client may have moved to another network
+		link, _, err := dialWithFallback(ctx, transportQUIC, "", dial)
+		return link, err
+	case transportPreferTCP:
+		remembered := d.winners.get(addr, time.Now())
+		link, won, err := dialWithFallback(ctx, transportTCP, remembered, dial)
+		if err == nil {
+			d.winners.record(addr, remembered, won, time.Now())
+		}
+		return link, err
+	}
+	return dial(ctx, d.transport)
 }
 
 // dialQUIC connects from a socket of its own. A new source port gets past a NAT that has stopped forwarding the old one.
