@@ -143,6 +143,9 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	if o.Scenario == scenarioFailover || o.Scenario == scenarioAddShards {
 		f.IntVar(&o.Kills, "kills", 5, "number of times to kill the leader")
 	}
+	if o.Scenario == scenarioReconnect {
+		f.Float64Var(&o.CPULimit, "cpu-limit", 0, "CPU quota of the broker in cores; requires root and cgroup v1 (default none)")
+	}
 	if o.Scenario == scenarioConsume {
 		f.BoolVar(&o.Ordered, "ordered", false, "use an ordered group, and verify the order of each key")
 		f.IntVar(&o.Keys, "keys", 0, "number of keys that the records use in rotation (default no keys)")
@@ -193,6 +196,9 @@ func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 			env = append(env, "GOMAXPROCS="+strconv.Itoa(o.Procs))
 		}
 		b.start = func(ctx context.Context) (target, error) { return startProcess(ctx, command, env) }
+		if o.CPULimit > 0 {
+			b.start = func(ctx context.Context) (target, error) { return startLimitedProcess(ctx, command, env, o.CPULimit) }
+		}
 		if o.Durability == durabilityQuorum {
 			b.start = func(ctx context.Context) (target, error) { return o.startCluster(ctx, cmd, env) }
 		}

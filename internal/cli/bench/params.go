@@ -81,7 +81,8 @@ type params struct {
 	Window     int     `json:"window"`
 	Stalled    int     `json:"stalled"`
 	Baseline   bool    `json:"baseline"`
-	Procs      int     `json:"procs"` // GOMAXPROCS of the broker; 0 uses the default
+	Procs      int     `json:"procs"`               // GOMAXPROCS of the broker; 0 uses the default
+	CPULimit   float64 `json:"cpu_limit,omitempty"` // CPU quota of the broker in cores; 0 sets none
 	Kills      int     `json:"kills,omitempty"`
 	Ordered    bool    `json:"ordered,omitempty"`  // whether the consumer group is ordered
 	Keys       int     `json:"keys,omitempty"`     // number of distinct record keys; 0 publishes without keys
@@ -172,6 +173,9 @@ func (p *params) Validate() error {
 	}
 	if n := p.Publishers * p.Streams; n > maxPublishers {
 		fail("--publishers x --streams is %d, the limit is %d", n, maxPublishers)
+	}
+	if limited := p.CPULimit >= minCPULimit; !limited && p.CPULimit != 0 {
+		fail("--cpu-limit %g: expected %g or more", p.CPULimit, minCPULimit)
 	}
 	if p.Ordered && p.Keys == 0 {
 		fail("--ordered requires --keys, because records without a key are not ordered")
