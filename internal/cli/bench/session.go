@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // session contains one run's connections, publishers and subscriptions. It is not safe for concurrent use.
@@ -73,6 +74,11 @@ func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error)
 	for i := range cs {
 		g.Go(func() (err error) {
 			cs[i], err = client.Dial(ctx, cfg)
+			if s.p.Scenario == scenarioReconnect { // overloads the broker on purpose
+				for deadline := time.Now().Add(reconnectTimeout); isConnectError(err) && time.Now().Before(deadline) && sleep.For(ctx, time.Second) == nil; {
+					cs[i], err = client.Dial(ctx, cfg)
+				}
+			}
 			return err
 		})
 	}
@@ -83,6 +89,8 @@ func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error)
 	}
 	return cs, nil
 }
+
+func isConnectError(err error) bool { return errors.As(err, new(*client.ConnectError)) }
 
 // subscribe opens `fanout` subscriptions on each stream, and marks the first `stalled` of them as stalled. For each
 // stream it creates a window, which limits how far publishers run ahead of the healthy subscriptions. With wakeups, the
