@@ -86,8 +86,9 @@ func TestQUICHandshakesOutlastABacklog(t *testing.T) {
 		}
 		h.queueHandshakes(backlog)
 		var clients sync.WaitGroup
-		for range 3 {
+		for _, delay := range []time.Duration{0, time.Second, time.Second, time.Second} {
 			clients.Go(func() {
+				time.Sleep(delay)
 				began := time.Now()
 				if _, err := h.connectQUIC(clientTLS(), &quic.Config{HandshakeIdleTimeout: maxQueueWait}); err != nil {
 					t.Errorf("handshake during a backlog of %v: got %v after %v, want success", backlog, err, time.Since(began))
