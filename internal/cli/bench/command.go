@@ -162,6 +162,8 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.loadProfile, "load-cpuprofile", "", "write the load generator's CPU profile to this file")
 	f.StringVar(&o.broker.config, "config", "", "configuration file for a standalone broker; its addresses and data directory are ignored")
 	f.StringVar(&o.broker.dir, "dir", "", "parent of the broker's temporary data directory (default the system temporary directory)")
+	f.StringVar(&o.broker.binary, "broker-binary", "", "felix executable that runs the broker (default this one)")
+	f.Lookup("broker-binary").Hidden = true // hack/ab.sh uses it to drive two builds with one load generator
 
 	f.StringVar(&o.external.stream, "stream", "", "existing, otherwise unused stream on a running broker; with --streams, -0, -1, ... are appended "+
 		"(default temporary streams created through --admin)")
@@ -232,7 +234,7 @@ func (o *options) print(cmd *cobra.Command, r *report) error {
 	return r.writeJSON(o.json, out)
 }
 
-// brokerArgs returns the command line that runs this executable as the benchmark's broker.
+// brokerArgs returns the command line that runs the benchmark's broker.
 func brokerArgs(cmd *cobra.Command, o *brokerOptions) ([]string, error) {
 	exe, err := os.Executable()
 	if err != nil {
@@ -240,12 +242,12 @@ func brokerArgs(cmd *cobra.Command, o *brokerOptions) ([]string, error) {
 	}
 	// The subcommand path is that of the parent command, without the program name.
 	path := strings.Fields(cmd.Parent().CommandPath())[1:]
-	return append(append([]string{exe}, path...), o.args()...), nil
+	return append(append([]string{cmp.Or(o.binary, exe)}, path...), o.args()...), nil
 }
 
 func (o *options) startCluster(ctx context.Context, cmd *cobra.Command, env []string) (target, error) {
 	return startCluster(ctx, &o.params, func(config, node string) ([]string, error) {
-		b := brokerOptions{member: config}
+		b := brokerOptions{binary: o.broker.binary, member: config}
 		if o.broker.cpuProfile != "" {
 			b.cpuProfile = o.broker.cpuProfile + "." + node
 		}

@@ -27,6 +27,7 @@ const maxStreams = maxPublishers + 1
 
 // brokerOptions contains the flags that scenario commands pass to the hidden `bench broker` command.
 type brokerOptions struct {
+	binary string // executable of the hidden command; if empty, this one
 	dir    string // parent of the data directory
 	config string
 	// member is the path of a cluster member's configuration file. The broker uses that file unchanged.
