@@ -10,7 +10,7 @@ import (
 
 func TestDocsNameReleasesByNumber(t *testing.T) {
 	const table = "docs/reference/compatibility.md"
-	commits := regexp.MustCompile(`commit: "([0-9a-f]{7})`).FindAllSubmatch(read(t, "test/release/compat/release_test.go"), -1)
+	commits := regexp.MustCompile(`Commit: "([0-9a-f]{7})`).FindAllSubmatch(read(t, "test/release/release/list.go"), -1)
 	if len(commits) == 0 {
 		t.Fatal("list the released commits: got none, want those of the compatibility suite")
 	}

@@ -18,6 +18,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/proc"
+	"felix.dev/felix/test/release/release"
 )
 
 // The format version and the stream of the test capability.
@@ -30,7 +31,7 @@ const (
 func nextRelease(t *testing.T) *build {
 	t.Helper()
 	b := &build{felix: filepath.Join(t.TempDir(), "felix")}
-	_, err := proc.Runner{Dir: current.dir, Env: buildEnv}.Try(t.Context(),
+	_, err := proc.Runner{Dir: current.dir, Env: release.BuildEnv}.Try(t.Context(),
 		"go", "build", "-ldflags", "-s -w -X main.version=next+test-capability", "-o", b.felix, "./cmd/felix")
 	testkit.Must(t, err)
 	return b

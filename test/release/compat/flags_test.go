@@ -17,6 +17,7 @@ import (
 
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/proc"
+	"felix.dev/felix/test/release/release"
 )
 
 // flagProbe describes how to reach a program's flag definitions. Reading them directly makes the check independent
@@ -45,7 +46,7 @@ func TestFlags(t *testing.T) {
 			after := strings.Split(p.run(t, current, p.Dir, p.source(t, tmpl, p.Dir)), "\n")
 			source := p.source(t, tmpl, p.ReleasedDir)
 			forEachRelease(t, func(t *testing.T, released *build) {
-				before, err := released.cached(fmt.Sprintf("flags-%.8x", sha256.Sum256(source)), func(path string) error {
+				before, err := release.Cached(released.commit, fmt.Sprintf("flags-%.8x", sha256.Sum256(source)), func(path string) error {
 					return os.WriteFile(path, []byte(p.run(t, released, p.ReleasedDir, source)), 0o644)
 				})
 				testkit.Must(t, err)
@@ -83,7 +84,7 @@ func (p flagProbe) run(t *testing.T, b *build, packageDir string, source []byte)
 	testkit.Must(t, os.WriteFile(probe, source, 0o644))
 	testkit.Must(t, os.WriteFile(overlay, replace, 0o644))
 	// The empty environment keeps defaults such as $HOME/.kube/cache independent of the user.
-	out := proc.Runner{Dir: b.dir, Env: buildEnv}.Run(t, "go", "run", "-overlay", overlay, "-exec", "env -i", "./cmd/"+p.Program)
+	out := proc.Runner{Dir: b.dir, Env: release.BuildEnv}.Run(t, "go", "run", "-overlay", overlay, "-exec", "env -i", "./cmd/"+p.Program)
 	if !strings.Contains(out, " default ") {
 		t.Fatalf("the probe listed no flags:\n%s", out)
 	}

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/tools/go/packages"
 
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/test/release/release"
 )
 
 // packageSet maps a directory of the module to its package.
@@ -42,7 +43,7 @@ func (b *build) packagePatterns() []string {
 }
 
 func (b *build) compileTypes(files *token.FileSet) (all []*types.Package, _ error) {
-	cfg := &packages.Config{Mode: packages.NeedName | packages.NeedTypes, Fset: files, Dir: b.dir, Env: append(os.Environ(), buildEnv...)}
+	cfg := &packages.Config{Mode: packages.NeedName | packages.NeedTypes, Fset: files, Dir: b.dir, Env: append(os.Environ(), release.BuildEnv...)}
 	loaded, err := packages.Load(cfg, b.packagePatterns()...)
 	for _, p := range loaded {
 		for _, e := range p.Errors {
@@ -55,8 +56,8 @@ func (b *build) compileTypes(files *token.FileSet) (all []*types.Package, _ erro
 
 // cachedTypes is like compileTypes, but compiles a release only once.
 func (b *build) cachedTypes(files *token.FileSet) ([]*types.Package, error) {
-	name := fmt.Sprintf("api-%s-%.8x", toolchain, sha256.Sum256(fmt.Append(nil, b.packagePatterns())))
-	file, err := b.cached(name, func(file string) error {
+	name := fmt.Sprintf("api-%s-%.8x", release.Toolchain, sha256.Sum256(fmt.Append(nil, b.packagePatterns())))
+	file, err := release.Cached(b.commit, name, func(file string) error {
 		all, err := b.compileTypes(files)
 		if err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/proc"
+	"felix.dev/felix/test/release/release"
 )
 
 // TestRollingUpgrade replaces three brokers one at a time. The same released publishers and subscribers run
@@ -81,7 +82,7 @@ func (d *deployment) awaitUpgraded(t *testing.T, want int) {
 		}
 		got := 0
 		for _, b := range status.Brokers {
-			if b.Version != releaseVersion {
+			if b.Version != release.Version {
 				got++
 			}
 		}
