@@ -1,48 +1,67 @@
 #!/usr/bin/env bash
-# Compares `felix bench` of two revisions: builds both, alternates runs (A B, B A, ...), and prints Welch's
-# and the paired t-test for each metric. A is BASE, B is the working tree, including uncommitted changes.
+# Compares two builds in alternating runs (A B, B A, ...). A is BASE: a revision, or "release" for the newest release.
+# B is the binary CANDIDATE, or else the working tree, including uncommitted changes. The checkout is not modified.
+#
+# Without further arguments, one load generator drives both brokers through the fan-out rows and Kafka produce. The script
+# fails if B uses more CPU beyond the noise. ONLY selects rows by a regular expression, and QUICK shortens the runs.
+#
+#   hack/ab.sh release
+#   QUICK=1 CANDIDATE=bin/felix hack/ab.sh 6f55db56
+#
+# Otherwise each side runs its own `felix bench` with the arguments and --json, and the script prints Welch's and the paired
+# t-test for each metric.
 #
 #   hack/ab.sh main fanout --size 4096 --fanout 10 --duration 2s
 #   PAIRS=20 METRICS=p50_us,p99_us hack/ab.sh HEAD~1 latency --size 256
-#
-# Both sides get the same arguments and --json. The checkout is not modified.
 set -euo pipefail
 
-usage() {
-	echo "usage: [PAIRS=10] [METRICS=key,key] [TIMEOUT=2m] hack/ab.sh BASE BENCH-ARGUMENTS..." >&2
+if [ $# -eq 0 ]; then
+	echo "usage: [PAIRS=N] [CANDIDATE=FILE] [TIMEOUT=2m] [ONLY=regexp] [QUICK=1] hack/ab.sh BASE" >&2
+	echo "       [PAIRS=N] [CANDIDATE=FILE] [TIMEOUT=2m] [METRICS=key,key] hack/ab.sh BASE BENCH-ARGUMENTS..." >&2
 	exit 2
-}
-[ $# -ge 2 ] || usage
+fi
 base=$1
 shift
+[ -z "${CANDIDATE:-}" ] || [ -x "$CANDIDATE" ] || { echo "hack/ab.sh: CANDIDATE is not an executable: $CANDIDATE" >&2; exit 2; }
+b=${CANDIDATE:+$(realpath "$CANDIDATE")}
 
 root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root"
-commit=$(git rev-parse --verify --quiet "$base^{commit}") || { echo "hack/ab.sh: no such revision: $base" >&2; exit 2; }
+. hack/env.sh
+commit=$base
+if [ "$base" != release ]; then
+	commit=$(git rev-parse --verify --quiet "$base^{commit}") || { echo "hack/ab.sh: no such revision: $base" >&2; exit 2; }
+fi
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-ab.XXXXXX")
-cleanup() {
-	git -C "$root" worktree remove --force "$work/base" 2>/dev/null || true
-	rm -rf "$work"
-	git -C "$root" worktree prune
-}
-trap cleanup EXIT
+trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
 
-build() { # SOURCE OUTPUT; both sides use the same build flags
-	(cd "$1" && CGO_ENABLED=0 go build -buildvcs=false -trimpath -o "$2" ./cmd/felix)
+build() { # SOURCE PACKAGE OUTPUT; with the flags of the released binaries
+	go build -C "$1" -buildvcs=false -ldflags '-s -w' -o "$work/$3" "$2"
 }
-git worktree add --quiet --detach "$work/base" "$commit"
-echo "building A: $(git log -1 --format='%h %s' "$commit")"
-build "$work/base" "$work/felix-a"
-echo "building B: work tree on $(git describe --always --dirty)"
-build "$root" "$work/felix-b"
-go build -buildvcs=false -o "$work/bench" ./test/bench
+build . ./test/bench bench
+a=$("$work/bench" release "$commit")
+echo "A: ${a:-$(git log -1 --format='%h %s' "$commit")}"
+if [ -z "$a" ]; then
+	mkdir "$work/base"
+	git archive "$commit" | tar -xf - -C "$work/base"
+	build "$work/base" ./cmd/felix felix-a
+	a=$work/felix-a
+fi
+echo "B: ${b:-working tree on $(git describe --always --dirty)}"
+[[ -n $b && $# -gt 0 ]] || build . ./cmd/felix felix
+b=${b:-$work/felix}
 
-# Keep the brokers' data out of the checkout.
-cd "$work"
-"$work/bench" ab -v \
-	-n "${PAIRS:-10}" \
-	-timeout "${TIMEOUT:-2m}" \
-	-json "${METRICS:-msgs_per_s,broker_cpu_s_per_mdeliveries,p99_us}" \
-	-a "$work/felix-a bench" -b "$work/felix-b bench" -- "$@" --json
+if [ $# -eq 0 ]; then
+	build test/bench/peers . peers
+	pairs=16
+	[ -z "${QUICK:-}" ] || pairs=6
+	# The brokers store their data in TMPDIR.
+	TMPDIR=$work "$work/bench" ab -n "${PAIRS:-$pairs}" -timeout "${TIMEOUT:-2m}" -only "${ONLY:-}" ${QUICK:+-quick} \
+		-generator "$work/felix" -peers "$work/peers" -a "$a" -b "$b"
+else
+	cd "$work" # keeps the brokers' data out of the checkout
+	"$work/bench" ab -v -n "${PAIRS:-10}" -timeout "${TIMEOUT:-2m}" -json "${METRICS:-msgs_per_s,broker_cpu_s_per_mdeliveries,p99_us}" \
+		-a "$a bench" -b "$b bench" -- "$@" --json
+fi

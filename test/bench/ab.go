@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -22,6 +23,11 @@ type abOptions struct {
 	verbose bool
 	metrics []metric
 	a, b    side
+
+	// If generator is set, a and b are brokers, which are compared in the rows that only selects.
+	generator, peers string
+	only             *regexp.Regexp
+	quick            bool
 }
 
 func parseABFlags(args []string, errOut io.Writer) (abOptions, error) {
@@ -38,6 +44,11 @@ func parseABFlags(args []string, errOut io.Writer) (abOptions, error) {
 	flags.DurationVar(&o.timeout, "timeout", 2*time.Minute, "bound on one run")
 	flags.Float64Var(&o.alpha, "alpha", 0.05, "significance level")
 	flags.BoolVar(&o.verbose, "v", false, "print each pair's values")
+	flags.StringVar(&o.generator, "generator", "", "felix binary that generates the load of the standard rows; -a and -b are then felix binaries that serve it")
+	flags.StringVar(&o.peers, "peers", "", "with -generator: the program built from test/bench/peers")
+	o.only = regexp.MustCompile("")
+	flags.TextVar(o.only, "only", o.only, "with -generator: run only the rows whose name matches this regular expression")
+	flags.BoolVar(&o.quick, "quick", false, "with -generator: shorten the runs, and do not wait for connections to settle")
 	if err := flags.Parse(args); err != nil {
 		return abOptions{}, &usageError{err}
 	}
@@ -59,6 +70,12 @@ func parseABFlags(args []string, errOut io.Writer) (abOptions, error) {
 			o.metrics = append(o.metrics, jsonMetric(key))
 		}
 	}
+	if (o.generator == "") != (o.peers == "") {
+		problems = append(problems, errors.New("need both -generator and -peers, or neither"))
+	}
+	if o.generator != "" && (len(o.metrics) > 0 || flags.NArg() > 0) {
+		problems = append(problems, errors.New("-generator accepts no -metric, -json or further arguments"))
+	}
 	if len(o.metrics) == 0 {
 		o.metrics = []metric{cpuMetric()}
 	}
@@ -79,19 +96,10 @@ func runAB(ctx context.Context, args []string, out, errOut io.Writer) error {
 	if err != nil {
 		return err
 	}
-	runSide := func(second bool) ([]float64, error) {
-		s := o.a
-		if second {
-			s = o.b
-		}
-		return s.measure(ctx, o.timeout, o.metrics, errOut)
+	if o.generator != "" {
+		return compareRows(ctx, &o, out, errOut)
 	}
-	onPair := func(pair int, a, b []float64) {
-		if o.verbose {
-			fmt.Fprintf(out, "%d  A %v  B %v\n", pair+1, a, b)
-		}
-	}
-	a, b, err := interleave(o.pairs, len(o.metrics), runSide, onPair)
+	a, b, err := interleave(o.pairs, len(o.metrics), o.runSide(ctx, errOut), o.printPair(out))
 	if err != nil {
 		return err
 	}
@@ -99,4 +107,22 @@ func runAB(ctx context.Context, args []string, out, errOut io.Writer) error {
 		printReport(out, m.name, a[i], b[i], o.alpha)
 	}
 	return nil
+}
+
+func (o *abOptions) runSide(ctx context.Context, errOut io.Writer) func(second bool) ([]float64, error) {
+	return func(second bool) ([]float64, error) {
+		s := o.a
+		if second {
+			s = o.b
+		}
+		return s.measure(ctx, o.timeout, o.metrics, errOut)
+	}
+}
+
+func (o *abOptions) printPair(out io.Writer) func(pair int, a, b []float64) {
+	return func(pair int, a, b []float64) {
+		if o.verbose {
+			fmt.Fprintf(out, "%d  A %v  B %v\n", pair+1, a, b)
+		}
+	}
 }

@@ -36,8 +36,18 @@ func regexpMetric(expr string) (metric, error) {
 
 // jsonMetric reads a key of the last JSON object that the run printed. Dots in key select nested objects.
 func jsonMetric(key string) metric {
-	return metric{key, func(out []byte, _ time.Duration) (float64, error) {
+	return keyMetric(key, func(out []byte) (metrics, error) {
 		report, _, err := parseReport(out)
+		return report, err
+	})
+}
+
+// lineMetric reads a key of the name=value pairs that a reference program printed.
+func lineMetric(key string) metric { return keyMetric(key, parseLine) }
+
+func keyMetric(key string, parse func([]byte) (metrics, error)) metric {
+	return metric{key, func(out []byte, _ time.Duration) (float64, error) {
+		report, err := parse(out)
 		if err != nil {
 			return 0, fmt.Errorf("metric %q: %w", key, err)
 		}

@@ -40,15 +40,19 @@ func (s side) measure(ctx context.Context, timeout time.Duration, metrics []metr
 	return values, nil
 }
 
-// interleave runs both sides n times, in the order A B, B A, A B and so on.
-// One warm-up run of each side is discarded. It returns one sample per metric and side.
+// interleave is like alternate, but first discards one warm-up run of each side.
 func interleave(n int, metrics int, run func(second bool) ([]float64, error), onPair func(pair int, a, b []float64)) (a, b []sample, err error) {
-	a, b = make([]sample, metrics), make([]sample, metrics)
 	for _, second := range []bool{false, true} {
 		if _, err := run(second); err != nil {
 			return nil, nil, err
 		}
 	}
+	return alternate(n, metrics, run, onPair)
+}
+
+// alternate runs both sides n times, in the order A B, B A, A B and so on. It returns one sample per metric and side.
+func alternate(n int, metrics int, run func(second bool) ([]float64, error), onPair func(pair int, a, b []float64)) (a, b []sample, err error) {
+	a, b = make([]sample, metrics), make([]sample, metrics)
 	for pair := range n {
 		var values [2][]float64
 		for _, i := range inRoundOrder(pair, 0, 1) {

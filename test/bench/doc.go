@@ -33,4 +33,13 @@
 //
 // It does not know whether higher or lower is better. The exit status is 0 whatever the verdict, 1 if a run fails,
 // and 2 for a usage error.
+//
+// # Comparing two brokers
+//
+// With -generator, -a and -b are felix binaries. One load generator drives both through the fan-out rows and Kafka
+// produce, and the exit status is also 1 if B uses more CPU beyond the noise. docs/internals/testing.md gives the rule.
+//
+//	bench ab -generator bin/felix -peers dist/peers -a "$(bench release release)" -b bin/felix
+//
+// The subcommand release prints the path of a released commit's binary, which it builds once.
 package main

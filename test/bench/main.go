@@ -35,6 +35,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(args) > 0 && args[0] == "ab" {
 		return runAB(ctx, args[1:], stdout, stderr)
 	}
+	if len(args) > 0 && args[0] == "release" {
+		return runRelease(ctx, args[1:], stdout)
+	}
 	return runTable(ctx, args, stdout, stderr)
 }
 

@@ -93,23 +93,44 @@ func (s settings) idleSubscriberCases(p *plan) {
 	}
 }
 
-func (p *plan) addNATSFanout(s settings, w workload, targets ...target) {
-	scenario, label := "fanout", fmt.Sprintf("%d B x %d", w.size, w.subscribers)
+func (w workload) label() string {
 	if w.rate > 0 {
-		scenario, label = "latency", fmt.Sprintf("%s at %d/s", label, w.rate)
+		return fmt.Sprintf("%d B x %d at %d/s", w.size, w.subscribers, w.rate)
 	}
+	return fmt.Sprintf("%d B x %d", w.size, w.subscribers)
+}
+
+// flags returns the flags that Felix and the reference programs share.
+func (w workload) flags() []string {
+	// Shrink the publish window as subscribers increase. NATS buffers the window once per subscriber, and a larger
+	// total slows it down.
+	window := min(4<<20, 200<<20/max(w.subscribers, 1))
+	return []string{"--size", strconv.Itoa(w.size), "--fanout", strconv.Itoa(w.subscribers), "--rate", strconv.Itoa(w.rate), "--window", strconv.Itoa(window)}
+}
+
+// timingFor returns s with the duration and warm-up that w needs.
+func (s settings) timingFor(w workload) settings {
 	if w.rate > 0 && w.subscribers > 1 {
 		s.duration, s.warmup = max(s.duration, pacedDuration), pacedWarmup+settlePause+time.Duration(w.subscribers)*settlePerConn
 	}
 	if w.rate == 1 && w.subscribers == s.quietSubscribers() {
 		s.duration = quietDuration
 	}
-	n := strconv.Itoa(w.subscribers)
-	// Shrink the publish window as subscribers increase. NATS buffers the window once per subscriber, and a larger
-	// total slows it down.
-	window := min(4<<20, 200<<20/max(w.subscribers, 1))
-	load := []string{"--size", strconv.Itoa(w.size), "--fanout", n, "--rate", strconv.Itoa(w.rate), "--window", strconv.Itoa(window)}
-	commands := s.overEachTransport(append([]string{scenario, "--conns", n, "--config", connectionsConfig}, load...)...)
+	return s
+}
+
+// felixFanoutCommands returns one command per transport.
+func (s settings) felixFanoutCommands(w workload) []command {
+	scenario := "fanout"
+	if w.rate > 0 {
+		scenario = "latency"
+	}
+	return s.overEachTransport(append([]string{scenario, "--conns", strconv.Itoa(w.subscribers), "--config", connectionsConfig}, w.flags()...)...)
+}
+
+func (p *plan) addNATSFanout(s settings, w workload, targets ...target) {
+	s = s.timingFor(w)
+	label, commands := w.label(), s.felixFanoutCommands(w)
 	name := comparePrefix + "fan-out " + label
 	p.addPeerCells(name, label, nats, targets...)
 	if w.rate > 0 && w.subscribers > 1 {
@@ -123,7 +144,7 @@ func (p *plan) addNATSFanout(s settings, w workload, targets ...target) {
 			}
 		}
 	}
-	commands = slices.Insert(commands, 1, s.peerCommand(nats, append([]string{"fanout"}, load...)...))
+	commands = slices.Insert(commands, 1, s.peerCommand(nats, append([]string{"fanout"}, w.flags()...)...))
 	p.groups = append(p.groups, group{name: name, firstRoundOnly: w.rate == 1, commands: commands})
 }
 
