@@ -49,6 +49,8 @@ type SendQueue struct {
 	discarding bool // whether closing the socket discards its queue
 	ended      bool
 	idlePolls  int
+	sample     func(fd uintptr) // sets sampled; stored so that a measurement allocates nothing
+	sampled    int64
 }
 
 // NewSendQueue returns the queue of conn, or nil if budget is nil.
@@ -138,9 +140,20 @@ func (q *SendQueue) End() {
 
 func (q *SendQueue) bytes() int64 { return q.heap.Load() + q.kernel.Load() + q.response.Load() }
 
+// queued is like queuedBytes, but allocates only once. The caller holds mu.
+func (q *SendQueue) queued() int64 {
+	if q.sample == nil {
+		q.sample = func(fd uintptr) { q.sampled = sampleQueue(fd) }
+	}
+	if q.raw.Control(q.sample) != nil { // a closed socket has no queue
+		return 0
+	}
+	return q.sampled
+}
+
 // measure charges the kernel's queue. The caller holds mu.
 func (q *SendQueue) measure() {
-	if n := queuedBytes(q.raw); n != q.kernel.Load() {
+	if n := q.queued(); n != q.kernel.Load() {
 		q.budget.Charge(0, n-q.kernel.Swap(n))
 	}
 }

@@ -17,12 +17,15 @@ func measurableSocket(conn net.Conn) syscall.RawConn { return rawSocket(conn) }
 
 // queuedBytes returns the memory of the unacknowledged data, or 0 if all data was sent. The peer is then keeping up.
 func queuedBytes(raw syscall.RawConn) (n int64) {
-	_ = raw.Control(func(fd uintptr) {
-		if queueLength(fd, unix.SIOCOUTQNSD) > 0 {
-			n = max(queueLength(fd, unix.SIOCOUTQ), queueMemory(fd))
-		}
-	})
+	_ = raw.Control(func(fd uintptr) { n = sampleQueue(fd) })
 	return n
+}
+
+func sampleQueue(fd uintptr) int64 {
+	if queueLength(fd, unix.SIOCOUTQNSD) > 0 {
+		return max(queueLength(fd, unix.SIOCOUTQ), queueMemory(fd))
+	}
+	return 0
 }
 
 func queueLength(fd, request uintptr) int64 {

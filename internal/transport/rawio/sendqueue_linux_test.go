@@ -67,3 +67,11 @@ func TestKernelQueueIsChargedUntilTheSocketEnds(t *testing.T) {
 		}
 	}
 }
+
+func TestMeasuringTheQueueAllocatesNothing(t *testing.T) {
+	conn, _ := connectedPair(t)
+	q := NewSendQueue(conn, &testBudget{})
+	if got := testing.AllocsPerRun(100, func() { q.Wrote(measureBytes) }); got != 0 {
+		t.Errorf("Wrote: got %v allocations, want 0", got)
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 func measurableSocket(net.Conn) syscall.RawConn { return nil }
 func queuedBytes(syscall.RawConn) int64         { return 0 }
+func sampleQueue(uintptr) int64                 { return 0 }
 func acknowledgedBytes(syscall.RawConn) uint64  { return 0 }
 func discardOnClose(syscall.RawConn, bool)      {}
 func shutdown(syscall.RawConn)                  {}
