@@ -38,6 +38,9 @@ func (c *conn) rulesOf(name stream.Name) topicRules {
 	if lookup := c.srv.cfg.TopicConfig; lookup != nil {
 		text = lookup(name)
 	}
+	if text == "" {
+		return topicRules{maxBatchBytes: noLimit, maxRecordBytes: noLimit, maxBefore: noLimit, maxAfter: noLimit}
+	}
 	limit := func(name string) int64 { return parseLimit(topicconfig.Get(text, name)) }
 	return topicRules{
 		maxBatchBytes: limit(configMaxMessage), maxRecordBytes: limit(configMaxDecompressed),
