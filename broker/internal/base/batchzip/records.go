@@ -21,7 +21,7 @@ func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
 	)
 	b.RawBytes, b.Keyless = len(records), 0
 	for i := range int32(b.Count) {
-		r := kbin.Reader{Src: all.Span(int(all.Varint()))}
+		r := kbin.Reader{Src: all.Span(int(readVarint(&all)))}
 		r.Int8() // attributes, which are unused
 		a := wire.Attributes{}
 		if delta := r.Varlong(); b.ProducerTimes {
@@ -30,7 +30,7 @@ func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
 				b.MaxTime = a.ProducerTime
 			}
 		}
-		offsetDelta := r.Varint()
+		offsetDelta := readVarint(&r)
 		a.Key = b.readNullable(&r)
 		value := b.readNullable(&r)
 		if a.Keyed, a.Null = a.Key != nil, value == nil; !a.Keyed {
@@ -55,24 +55,41 @@ func (b *Batch) Decode(values, records []byte) (wire.Records, error) {
 
 // readHeaders reads the rest of a record, and reports whether the record is well formed.
 func (b *Batch) readHeaders(r *kbin.Reader, a *wire.Attributes) bool {
-	count := int(r.Varint())
+	count := int(readVarint(r))
+	if count == 0 {
+		return r.Ok() && len(r.Src) == 0
+	}
 	if count < 0 || count > len(r.Src)/2 { // a header has two lengths
 		return false
 	}
 	a.Headers = slices.Grow(a.Headers, len(r.Src)+count) // a null can grow by a byte
 	for i := range count {
-		a.AddHeader(i, r.Span(int(r.Varint())), b.readNullable(r))
+		a.AddHeader(i, r.Span(int(readVarint(r))), b.readNullable(r))
 	}
 	return r.Ok() && len(r.Src) == 0
 }
 
 func (b *Batch) readNullable(r *kbin.Reader) []byte {
-	n := r.Varint()
+	n := readVarint(r)
 	if n >= 0 {
 		return r.Span(int(n))
 	}
 	b.irregular = b.irregular || n != -1
 	return nil
+}
+
+// readVarint is like r.Varint, but faster for the values of one or two bytes that most records consist of.
+func readVarint(r *kbin.Reader) int32 {
+	var v int32
+	switch s := r.Src; {
+	case len(s) > 0 && s[0] < 0x80:
+		v, r.Src = int32(s[0]), s[1:]
+	case len(s) > 1 && s[1] < 0x80:
+		v, r.Src = int32(s[0]&0x7f)|int32(s[1])<<7, s[2:]
+	default:
+		return r.Varint()
+	}
+	return v>>1 ^ -(v & 1)
 }
 
 // RecordEncoder encodes Kafka's records. The zero value is ready for use.
