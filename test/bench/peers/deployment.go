@@ -4,11 +4,12 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 
 	"github.com/nats-io/nats.go"
+
+	"felix.dev/felix/internal/transport/freeport"
 )
 
 // deployment is one NATS server or a cluster.
@@ -62,14 +63,14 @@ func deploy(n int, dir string, syncAlways bool) (_ *deployment, err error) {
 
 func localAddr(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 
-func freePorts(n int) (ports []int, err error) {
+// freePorts returns ports that are free for TCP and UDP, and that the kernel does not assign to other sockets.
+func freePorts(n int) (ports []int, _ error) {
 	for range n {
-		l, listenErr := net.Listen("tcp", localAddr(0))
-		if listenErr != nil {
-			return nil, listenErr
+		addr, err := freeport.Reserve()
+		if err != nil {
+			return nil, err
 		}
-		defer func() { err = errors.Join(err, l.Close()) }()
-		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
+		ports = append(ports, int(addr.Port()))
 	}
 	return ports, nil
 }
