@@ -56,7 +56,7 @@ b=${b:-$work/felix}
 if [ $# -eq 0 ]; then
 	build test/bench/peers . peers
 	pairs=16
-	[ -z "${QUICK:-}" ] || pairs=6
+	[ -z "${QUICK:-}" ] || pairs=4
 	# The brokers store their data in TMPDIR.
 	TMPDIR=$work "$work/bench" ab -n "${PAIRS:-$pairs}" -timeout "${TIMEOUT:-2m}" -only "${ONLY:-}" ${QUICK:+-quick} \
 		-generator "$work/felix" -peers "$work/peers" -a "$a" -b "$b"
