@@ -74,6 +74,14 @@ func (c *checker) canServe(ctx context.Context, id replicaID) bool {
 	return readable
 }
 
+// recheck starts a background check of a follower that has failed its last one, if that is due.
+func (c *checker) recheck(ctx context.Context, id replicaID) {
+	cached, _ := c.verdicts.Load(id)
+	if v, known := cached.(verdict); known && !v.readable {
+		c.canServe(ctx, id)
+	}
+}
+
 func (c *checker) failedRecently(node string) bool {
 	stored, _ := c.failedAt.Load(node)
 	at, ok := stored.(time.Time)

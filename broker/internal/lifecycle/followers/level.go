@@ -92,6 +92,7 @@ func (s *Service) NewLeveler(st *stream.Stream, shard uint32) func(ctx context.C
 			l = leveler{}
 			return 0, nil
 		}
+		s.recheckFollowers(ctx, id.Group)
 		others := s.otherLoads(ctx, id)
 		return l.step(time.Now(), served, others, s.spreadThreshold()), s.leader(id.Group)
 	}
@@ -114,13 +115,22 @@ func (s *Service) otherLoads(ctx context.Context, id ShardID) (loads []int) {
 	return loads
 }
 
+// recheckFollowers lets a leader learn that a follower has recovered before subscribers move. It would otherwise assign the
+// first of them to the crowded replicas again.
+func (s *Service) recheckFollowers(ctx context.Context, group uint32) {
+	assigned, _ := s.cfg.Cluster.State().Group(group)
+	for _, node := range assigned.Target {
+		s.checker.recheck(ctx, replicaID{group, node})
+	}
+}
+
 // load serves methodLoad.
 func (s *Service) load(ctx context.Context, id ShardID) (int, error) {
 	g := s.cfg.Replica(id.Group)
 	if g == nil || s.isLeaving(id.Group) {
 		return 0, errUnreadable
 	}
-	if !g.State().Leading {
+	if s.recheckFollowers(ctx, id.Group); !g.State().Leading {
 		if err := s.catchUp(ctx, id.Group); err != nil {
 			return 0, err
 		}
