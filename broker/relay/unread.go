@@ -1,10 +1,11 @@
 package relay
 
 // maxUnreadChecks is the number of checks, a second apart, for which a proxy's feed may have records that no client reads.
-const maxUnreadChecks = 3
+// It exceeds the 10 s of the longest poll, which may be waiting for more records.
+const maxUnreadChecks = 11
 
-// unreadFeed detects a feed that receives records without a reader. A long poll uses the shard again soon after records
-// arrive. A feed without records costs nothing, so it lasts until Config.IdleTimeout.
+// unreadFeed detects a feed that receives records without a reader. A feed without records costs nothing, so it lasts
+// until Config.IdleTimeout.
 type unreadFeed struct {
 	lastUsed int64  // shard.lastUsed at the previous check
 	mark     uint64 // the fed shard's committed mark at the first check after that use

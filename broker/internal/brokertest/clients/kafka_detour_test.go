@@ -158,8 +158,10 @@ func TestProxyFeedStopsWithoutAReader(t *testing.T) {
 		equal(t, "polled value", valuesOf(t, receive[*kmsg.FetchResponse](consumer, poll).Topics[0].Partitions[0]), "b")
 		for range 5 {
 			producer.produce("orders", one("c"), nil)
-			time.Sleep(time.Second)
+			time.Sleep(1900 * time.Millisecond)
 		}
+		wantFeeds("while a poll could still wait for more records", 1)
+		time.Sleep(4 * time.Second)
 		wantFeeds("after the consumer has left", 0)
 		producer.produce("orders", one("d"), nil)
 		equal(t, "value after the consumer has returned", valuesOf(t, consumer.fetch("orders", offset+7)), "d")

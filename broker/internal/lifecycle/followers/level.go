@@ -18,6 +18,8 @@ const (
 	levelWaitGrowth = 4
 	// maxLevelFailures is the number of such moves after which the subscribers stay until the set of replicas changes.
 	maxLevelFailures = 3
+	// maxDifferingSteps is the number of steps for which a replica may fail to respond without counting as such a change.
+	maxDifferingSteps = 2
 	// levelTolerance is the divisor of a replica's count by which it may exceed the lowest count.
 	levelTolerance = 5
 	// maxLevelBatch limits one move, whose size doubles while moves help.
@@ -28,9 +30,10 @@ const (
 // has fewer. A subscriber may return, because of its zone or its network, so a leveler stops if its moves do not help. The
 // zero value is ready to use.
 type leveler struct {
-	replicas int       // that were readable at the last step
-	notUntil time.Time // zero while the counts are level
-	failures int
+	replicas  int       // that are readable
+	differing int       // consecutive steps that saw another number of replicas
+	notUntil  time.Time // zero while the counts are level
+	failures  int
 
 	// These describe the last step, if it moved subscribers.
 	moved, own, gap int
@@ -39,8 +42,14 @@ type leveler struct {
 // step returns how many subscriptions to move, given this replica's count and those of the others. A replica keeps at least
 // threshold subscriptions.
 func (l *leveler) step(now time.Time, own int, others []int, threshold int) int {
-	if len(others)+1 != l.replicas {
-		*l = leveler{replicas: len(others) + 1}
+	switch replicas := len(others) + 1; {
+	case replicas == l.replicas:
+		l.differing = 0
+	case l.replicas > 0 && l.differing < maxDifferingSteps:
+		l.differing, l.moved = l.differing+1, 0
+		return 0
+	default:
+		*l = leveler{replicas: replicas}
 	}
 	if len(others) == 0 {
 		return 0

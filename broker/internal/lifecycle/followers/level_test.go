@@ -50,3 +50,18 @@ func TestLevelerGivesUpIfMovesDoNotHelp(t *testing.T) {
 		}
 	}
 }
+
+func TestLevelerStaysStoppedIfAReplicaMissesAResponse(t *testing.T) {
+	var l leveler
+	moves := 0
+	for step := range 1800 {
+		others := []int{5000, 0}
+		if step%10 == 9 {
+			others = others[1:]
+		}
+		moves += l.step(time.Unix(2*int64(step), 0), 5000, others, defaultSpreadThreshold)
+	}
+	if moves > 4*50 {
+		t.Errorf("moves that do not help: got %d, want at most four batches of 50", moves)
+	}
+}
