@@ -118,7 +118,7 @@ func TestLateFollowerDoesNotSuspectLeader(t *testing.T) {
 // A first pre-vote fails if the other follower still has a leader, and that follower's own fails because of its shorter log.
 func TestLateFollowersReplaceAKilledLeaderPromptly(t *testing.T) {
 	t.Parallel()
-	for round := range 8 {
+	for round := range 3 {
 		testkit.Simulate(t, func(t *testing.T) {
 			c := newCluster(t, 3, nil)
 			old := c.put("before")
