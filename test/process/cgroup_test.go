@@ -5,8 +5,8 @@ package process
 import (
 	"testing"
 
+	"felix.dev/felix/internal/base/cgroup"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/internal/testkit/cgroup"
 )
 
 type memoryCgroup struct{ *cgroup.Memory }

@@ -17,8 +17,8 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/cgroup"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/internal/testkit/cgroup"
 	"felix.dev/felix/internal/testkit/chaoskit"
 	"felix.dev/felix/internal/testkit/workload"
 )

@@ -144,7 +144,7 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 		f.IntVar(&o.Kills, "kills", 5, "number of times to kill the leader")
 	}
 	if o.Scenario == scenarioReconnect {
-		f.Float64Var(&o.CPULimit, "cpu-limit", 0, "CPU quota of the broker in cores; requires root and cgroup v1 (default none)")
+		f.Float64Var(&o.CPULimit, "cpu-limit", 0, "CPU quota of the broker in cores; requires root and Linux cgroups (default none)")
 	}
 	if o.Scenario == scenarioConsume {
 		f.BoolVar(&o.Ordered, "ordered", false, "use an ordered group, and verify the order of each key")

@@ -4,44 +4,37 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strconv"
+	"math"
+
+	"felix.dev/felix/internal/base/cgroup"
 )
 
-const (
-	cpuCgroups = "/sys/fs/cgroup/cpu"
-	// cpuPeriodMicros is the period of a quota, as in Kubernetes. minCPULimit is the kernel's smallest quota, in cores.
-	cpuPeriodMicros, minCPULimit = 100_000, 0.01
-)
+// minCPULimit is the kernel's smallest quota, in cores.
+const minCPULimit = 0.01
 
 // limitedProcess is a broker process in a cgroup of its own.
 type limitedProcess struct {
 	*process
-	cgroup string
+	group cgroup.Group
 }
 
 // startLimitedProcess is like startProcess, and then limits the process to the given number of cores.
 func startLimitedProcess(ctx context.Context, command, env []string, cores float64) (target, error) {
-	const failure = "bench: --cpu-limit requires root and cgroup v1: %w"
-	cgroup, err := os.MkdirTemp(cpuCgroups, "felix-bench-")
+	const failure = "bench: --cpu-limit: %w"
+	group, err := cgroup.New("cpu")
 	if err != nil {
 		return nil, fmt.Errorf(failure, err)
 	}
 	p, err := startProcess(ctx, command, env)
 	if err != nil {
-		return nil, errors.Join(err, os.Remove(cgroup))
+		return nil, errors.Join(err, group.Remove())
 	}
-	set := func(file string, value int) error {
-		return os.WriteFile(filepath.Join(cgroup, file), []byte(strconv.Itoa(value)), 0o600)
-	}
-	limited := &limitedProcess{p, cgroup}
-	err = errors.Join(set("cpu.cfs_period_us", cpuPeriodMicros), set("cpu.cfs_quota_us", int(cores*cpuPeriodMicros)), set("cgroup.procs", p.cmd.Process.Pid))
-	if err != nil {
+	limited := &limitedProcess{p, group}
+	if err := errors.Join(group.LimitCPU(int(math.Round(cores*1000))), group.Add(p.cmd.Process.Pid)); err != nil {
 		return nil, errors.Join(fmt.Errorf(failure, err), limited.Close())
 	}
 	return limited, nil
 }
 
 // Close shuts the process down and removes its cgroup.
-func (p *limitedProcess) Close() error { return errors.Join(p.process.Close(), os.Remove(p.cgroup)) }
+func (p *limitedProcess) Close() error { return errors.Join(p.process.Close(), p.group.Remove()) }

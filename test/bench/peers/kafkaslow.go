@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"felix.dev/felix/internal/testkit/cgroup"
+	"felix.dev/felix/internal/base/cgroup"
 	"felix.dev/felix/internal/testkit/kafkatest"
 )
 

@@ -69,6 +69,9 @@ func (g Group) Launcher() []string {
 	return []string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, filepath.Join(g.dir, "cgroup.procs")}
 }
 
+// Add moves a running process to the cgroup.
+func (g Group) Add(pid int) error { return g.write("cgroup.procs", strconv.Itoa(pid)) }
+
 // LimitCPU sets the CPU limit in thousandths of a core, over the 100 ms period that Kubernetes uses. 0 removes the limit.
 func (g Group) LimitCPU(millicores int) error {
 	v1, v2 := "-1", "max"
