@@ -52,6 +52,8 @@ type Conn struct {
 	sendCredit  int64
 	window      window
 	idleTimer   *time.Timer
+	idleDue     time.Duration // the socket's age at which idleTimer should fire
+	lateChecks  int           // consecutive idle checks that ran late
 }
 
 func newConn(ctx context.Context, raw net.Conn, side uint32, cfg *Config) *Conn {
@@ -72,7 +74,7 @@ func (c *Conn) start(peer settings, closed func()) {
 	for kind, limit := range c.cfg.settings().streams {
 		c.kinds[kind] = streamKind{credit: peer.streams[kind], peerCredit: limit}
 	}
-	c.idleTimer = time.AfterFunc(c.cfg.KeepAlive, c.checkIdle)
+	c.idleTimer, c.idleDue = time.AfterFunc(c.cfg.KeepAlive, c.checkIdle), c.socket.age()+c.cfg.KeepAlive
 	c.onClosed = closed
 	go c.readLoop(false)
 }

@@ -6,13 +6,24 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
+// An idle check that is more than lateCheck overdue shows that this process was paused or lacks CPU, so the peer's data
+// may be unread. It pings the peer instead of closing the connection, up to maxLateChecks times in a row.
+const lateCheck, maxLateChecks = 100 * time.Millisecond, 3
+
 // checkIdle pings a peer that has sent nothing for KeepAlive, and closes the connection after IdleTimeout. TCP
 // keep-alive does not suffice, because a proxy or the kernel of a frozen process responds to keep-alive probes.
 func (c *Conn) checkIdle() {
 	c.mu.Lock()
 	keepAlive, timeout := c.cfg.KeepAlive, c.cfg.IdleTimeout
-	c.mu.Unlock()
 	idle := c.socket.since(&c.socket.lastRead)
+	if idle >= min(keepAlive, timeout) && c.socket.age()-c.idleDue > lateCheck && c.lateChecks < maxLateChecks {
+		c.lateChecks++
+		keepAlive = min(keepAlive, timeout)
+		timeout = idle + keepAlive
+	} else {
+		c.lateChecks = 0
+	}
+	c.mu.Unlock()
 	if idle >= timeout {
 		c.fail(&quic.IdleTimeoutError{}, nil)
 		c.socket.expireAfter(0)
@@ -26,8 +37,14 @@ func (c *Conn) checkIdle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
-		c.idleTimer.Reset(min(next, timeout-idle))
+		c.scheduleIdleCheck(min(next, timeout-idle))
 	}
+}
+
+// scheduleIdleCheck runs checkIdle after d. The caller holds mu.
+func (c *Conn) scheduleIdleCheck(d time.Duration) {
+	c.idleDue = c.socket.age() + max(d, 0)
+	c.idleTimer.Reset(d)
 }
 
 // postponeIdleCheck restarts the idle timer after a PING or PONG. For a peer that probes regularly, the timer then
@@ -36,7 +53,7 @@ func (c *Conn) postponeIdleCheck() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
-		c.idleTimer.Reset(min(c.cfg.KeepAlive, c.cfg.IdleTimeout))
+		c.scheduleIdleCheck(min(c.cfg.KeepAlive, c.cfg.IdleTimeout))
 	}
 }
 
@@ -55,7 +72,7 @@ func (c *Conn) ExtendIdleTimeout(heartbeat, keepAlive, timeout time.Duration) {
 	}
 	own.KeepAlive, own.IdleTimeout = max(own.KeepAlive, keepAlive), max(own.IdleTimeout, timeout)
 	c.cfg = &own
-	c.idleTimer.Reset(min(own.KeepAlive, own.IdleTimeout) - c.socket.since(&c.socket.lastRead))
+	c.scheduleIdleCheck(min(own.KeepAlive, own.IdleTimeout) - c.socket.since(&c.socket.lastRead))
 }
 
 // sendLiveness sends a PING or PONG, unless the socket has unsent bytes. Those prove liveness when they arrive.
