@@ -87,6 +87,9 @@ func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte, 
 		if follows := s.following.Load(); follows != nil && sc.next >= follows.base {
 			break
 		}
+		if len(out) > 0 && form == formStored && (len(buf) > maxBytes || sc.nextExceeds(maxBytes-len(buf))) {
+			break // saves reading a large batch in vain
+		}
 		h, body, err := sc.readRecord()
 		if err != nil {
 			if len(out) > 0 {

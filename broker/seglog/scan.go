@@ -93,6 +93,16 @@ func (s *scanner) readRecord() (h recordHeader, body []byte, err error) {
 	return h, body, nil
 }
 
+// nextExceeds reports whether the next record has a valid header, is not sparse, and has a body above n bytes.
+func (s *scanner) nextExceeds(n int) bool {
+	b, err := s.peek(maxHeaderLen)
+	if err != nil {
+		return false
+	}
+	h, err := parseRecordHeader(b, s.seed)
+	return err == nil && h.kind != KindSparse && h.size()-h.headerLen() > n
+}
+
 // peek returns n bytes at the scanner's position, or fewer at the end of the file.
 func (s *scanner) peek(n int) ([]byte, error) {
 	if off := s.pos - s.bufPos; off >= 0 && off+int64(n) <= int64(len(s.buf)) {

@@ -133,13 +133,11 @@ func (s *Shard) CompressedLog() *seglog.Log {
 	return s.segmentLog()
 }
 
-// BatchLog returns the shard's log if the batch at offset may be compressed or have bypassed the ring, and otherwise nil.
+// BatchLog returns the shard's log if the batch at offset may be compressed or is not in the ring, and otherwise nil.
 // The caller may only read the log, and only within the shard's Bounds.
 func (s *Shard) BatchLog(offset uint64) *seglog.Log {
-	if s.bypassedBytes.Load() > 0 {
-		if oldest, ok := s.tail.oldest(); !ok || offset < oldest {
-			return s.segmentLog()
-		}
+	if oldest, ok := s.tail.oldest(); !ok || offset < oldest {
+		return s.segmentLog()
 	}
 	return s.CompressedLog()
 }

@@ -35,6 +35,9 @@ func (c *conn) readStored(period *stream.Following, log *seglog.Log, key shardKe
 		if c.session.ReleaseRequest(cost); err != nil {
 			return nil, err
 		}
+		if len(r.batches) > 0 {
+			c.svc.Metrics.Egress.LogReads.Inc()
+		}
 		if len(r.batches) > 0 || r.need == 0 {
 			return r.batches, nil
 		}
@@ -43,7 +46,7 @@ func (c *conn) readStored(period *stream.Following, log *seglog.Log, key shardKe
 }
 
 func (r *storedRead) read(log *seglog.Log, o stream.ReadOptions, end uint64) {
-	buf := bufpool.Take(min(o.MaxBytes, maxReadBytes))
+	buf := bufpool.Take(maxReadBytes) // even a small read loads a whole stored batch
 	defer buf.Give()
 	for at := o.From; at < end && r.isEmpty() && !r.isFull(); {
 		records, _, err := log.StoredRecords(at, min(o.MaxBytes, maxReadBytes), buf.B)
