@@ -30,6 +30,7 @@ type Budget struct {
 	// budget is used.
 	rarelyIdle bool
 	shared     *sharedMemory // nil unless the budget is broker-wide
+	whole      *Budget       // the broker's budget of the same class; nil except in a tenant's fetchBudgets
 
 	mu      sync.Mutex
 	used    int64
@@ -137,6 +138,14 @@ func (b *Budget) wakeWaiters() {
 		b.add(w.n)
 		close(w.ready)
 	}
+}
+
+// Whole implements memory.Part.
+func (b *Budget) Whole() any {
+	if b.whole == nil {
+		return nil
+	}
+	return b.whole
 }
 
 // Used returns the acquired bytes.

@@ -23,6 +23,8 @@ type pace struct {
 	window int64 // bytes that the consumer reads in promptTime; 0 unless it is prompt
 	// starved is set if the last response lacked records only because the budget was full.
 	starved bool
+	// ready is set if the consumer has read that empty response promptly.
+	ready bool
 }
 
 // exchange describes a response, as seen when the next fetch arrives.
@@ -41,7 +43,7 @@ func (p pace) after(e exchange) pace {
 	case e.write > promptTime, e.starved && late:
 		return pace{class: slowClass, starved: e.starved}
 	case e.bytes == 0:
-		p.starved = e.starved
+		p.starved, p.ready = e.starved, e.starved
 		return p
 	case late:
 		return pace{}
@@ -61,8 +63,8 @@ func (p pace) allowance(limit, used int64, pressure bool) int64 {
 	return max(n, 0)
 }
 
-// displacesStalled reports whether a wait for the budget disconnects the stalled consumers of the same class. A new
-// consumer must first have read an empty response promptly, so that a crowd of slow ones does not disconnect each other.
+// displacesStalled reports whether a wait for the budget disconnects the stalled consumers of the same class. Unless
+// it is prompt, a consumer must first have read an empty response promptly, so that slow ones do not disconnect each other.
 func (p pace) displacesStalled() bool {
-	return p.class == promptClass || p.class == unprovenClass && p.starved
+	return p.class == promptClass || p.ready
 }

@@ -23,7 +23,8 @@ func TestPaceFollowsTheLastResponse(t *testing.T) {
 		"pipelined fetch":           {prompt, exchange{bytes: 100, cycle: soon, unsent: true}, pace{}},
 		"idle topic":                {prompt, exchange{cycle: late}, prompt},
 		"empty response, read soon": {slow, exchange{cycle: soon}, slow},
-		"starved, read soon":        {pace{}, exchange{starved: true, cycle: soon}, pace{starved: true}},
+		"starved, read soon":        {pace{}, exchange{starved: true, cycle: soon}, pace{starved: true, ready: true}},
+		"slow, starved, read soon":  {slow, exchange{starved: true, cycle: soon}, pace{class: slowClass, starved: true, ready: true}},
 		"starved, read late":        {pace{}, exchange{starved: true, cycle: late}, pace{class: slowClass, starved: true}},
 	} {
 		if got := tt.before.after(tt.exchange); got != tt.want {

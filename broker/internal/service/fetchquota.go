@@ -1,6 +1,7 @@
 package service
 
 import (
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/internal/base/memory"
@@ -21,6 +22,13 @@ func (f *fetchBudgets) init(m *memory.Budget, divisor int64) {
 		f[class] = Budget{limit: share.Initial() / divisor / 4, share: share, rarelyIdle: true}
 	}
 	f[promptClass].limit *= 2
+}
+
+// partOf makes a tenant's budgets parts of the broker's.
+func (f *fetchBudgets) partOf(broker *fetchBudgets) {
+	for class := range f {
+		f[class].whole = &broker[class]
+	}
 }
 
 // FetchQuota sizes and charges the responses of a consumer that fetches records, one response at a time. Each fetch calls
@@ -60,6 +68,9 @@ func (q *FetchQuota) Allowance() int {
 	}
 	return int(max(n, memory.SmallWriteBytes))
 }
+
+// Prompt reports whether the consumer read its last records promptly.
+func (q *FetchQuota) Prompt() bool { return q.pace.class == promptClass }
 
 // Proven reports whether the consumer has shown that it reads a response of this size promptly.
 func (q *FetchQuota) Proven(bytes int) bool { return int64(bytes) <= q.pace.window }
@@ -102,27 +113,46 @@ func (q *FetchQuota) Starved() bool { return q.last.starved }
 // Await charges the refused first batch, and reports whether it succeeded before the deadline and before canceled closed.
 func (q *FetchQuota) Await(deadline time.Time, canceled <-chan struct{}) bool {
 	q.release()
-	wait := WaitBudget{canceled: canceled}
+	wait := WaitBudget{canceled: canceled, limit: time.Until(deadline)}
 	defer wait.stop()
-	for wait.limit = time.Until(deadline); wait.limit > 0; wait.limit = time.Until(deadline) {
-		if wait.Reset(); q.pace.displacesStalled() {
-			wait.limit = min(wait.limit, displaceInterval)
-		}
-		full := acquireEach(q.budgets[:], q.wanted, &wait)
-		switch {
-		case full == nil:
-			q.held, q.wanted, q.last.starved = q.wanted, 0, false
-			return true
-		case !wait.expired:
+	if wait.limit <= 0 {
+		return false
+	}
+	for i, b := range q.budgets {
+		if !q.acquire(b, &wait) {
+			releaseAll(q.budgets[:i], q.wanted)
 			return false
-		case !q.pace.displacesStalled():
-		case full == q.budgets[0]:
-			q.session.svc.Memory.NoteRefusedResponse(q.Owner())
-		default:
-			q.session.svc.Memory.NoteRefusedResponse(nil)
 		}
 	}
-	return false
+	q.held, q.wanted, q.last.starved = q.wanted, 0, false
+	return true
+}
+
+// acquire waits once for the refused batch, so that it keeps its position in b's queue. If the consumer displaces
+// stalled ones, acquire reports the wait at each displaceInterval and at the deadline.
+func (q *FetchQuota) acquire(b *Budget, wait *WaitBudget) bool {
+	if !q.pace.displacesStalled() {
+		return b.acquire(q.wanted, wait)
+	}
+	note := q.session.svc.Memory.NoteRefusedResponse
+	if q.pace.class == slowClass {
+		note = q.session.svc.Memory.NoteRefusedSlowResponse
+	}
+	var ended atomic.Bool
+	defer ended.Store(true)
+	var tick func()
+	tick = func() {
+		if !ended.Load() {
+			note(b)
+			time.AfterFunc(displaceInterval, tick)
+		}
+	}
+	defer time.AfterFunc(displaceInterval, tick).Stop()
+	ok := b.acquire(q.wanted, wait)
+	if !ok && wait.expired {
+		note(b)
+	}
+	return ok
 }
 
 // Owner identifies the tenant's budget that the response is charged to.

@@ -24,6 +24,7 @@ func (s *Service) shareMemory() {
 	}
 	s.pages.chargeTo(s.Memory, memory.Egress)
 	s.Requests.Unread.chargeTo(s.Memory, memory.Egress)
+	s.readTurns = newReadTurns()
 	s.fetches.init(s.Memory, 1)
 	for class := range s.fetches {
 		s.fetches[class].chargeTo(s.Memory, memory.Egress)

@@ -35,8 +35,9 @@ type Service struct {
 	// OpenStreams counts subscriptions and the transport streams that protocols are reading.
 	OpenStreams atomic.Int64
 	// Requests limits the memory of all clients' shard requests.
-	Requests RequestBudgets
-	fetches  fetchBudgets
+	Requests  RequestBudgets
+	fetches   fetchBudgets
+	readTurns readTurns
 
 	ingress, pages           Budget
 	blocked                  Budget // memory of the requests that are waiting for another budget

@@ -50,6 +50,7 @@ func (s *Service) newTenant(name string, limit TenantLimit) *tenant {
 		pages: s.shareOf(&s.pages, 2), pageReaders: make(map[pageReaderID]*pageReader),
 	}
 	t.fetches.init(s.Memory, 2)
+	t.fetches.partOf(&s.fetches)
 	return t
 }
 

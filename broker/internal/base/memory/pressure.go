@@ -30,12 +30,33 @@ type Holder interface {
 	End()
 }
 
+// A Part is an owner within a separate broker-wide limit.
+type Part interface {
+	// Whole identifies that limit. It returns nil for the general limit on unread responses.
+	Whole() any
+}
+
+// refusal is a limit on unread responses that is full, and the stall after which its holders end.
+type refusal struct {
+	limit  any // an owner, or the result of its Whole method
+	sweeps int
+}
+
+// selects reports whether the refusal ends a holder.
+func (r refusal) selects(s *stall) bool {
+	var whole any
+	if part, ok := s.owner.(Part); ok {
+		whole = part.Whole()
+	}
+	return s.owner != nil && s.sweeps >= r.sweeps && (r.limit == s.owner || r.limit == whole)
+}
+
 type pressure struct {
 	high, sweeping atomic.Bool
 
 	mu      sync.Mutex
 	holders map[Holder]*stall
-	refused []any // the arguments of NoteRefusedResponse since the last sweep
+	refused []refusal // since the last sweep
 }
 
 // stall is the state of a Holder at the last sweep.
@@ -70,26 +91,31 @@ func (b *Budget) Unwatch(h Holder) {
 	}
 }
 
-// NoteRefusedResponse reports that an owner has reached its limit on unread responses, or the whole broker if owner is nil.
-// The budget then ends the stalled holders of those responses.
-func (b *Budget) NoteRefusedResponse(owner any) {
+// NoteRefusedResponse reports that a limit on unread responses is full. limit is an owner, the Whole of owners, or nil for
+// the broker's general limit. The budget then ends the stalled holders of those responses.
+func (b *Budget) NoteRefusedResponse(limit any) { b.noteRefusal(refusal{limit, urgentSweeps}) }
+
+// NoteRefusedSlowResponse is like NoteRefusedResponse for a limit whose holders are expected to pause.
+func (b *Budget) NoteRefusedSlowResponse(limit any) { b.noteRefusal(refusal{limit, stalledSweeps}) }
+
+func (b *Budget) noteRefusal(r refusal) {
 	if b == nil {
 		return
 	}
 	p := &b.pressure
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !slices.Contains(p.refused, owner) {
-		p.refused = append(p.refused, owner)
+	if !slices.Contains(p.refused, r) {
+		p.refused = append(p.refused, r)
 	}
 	b.scheduleSweep()
 }
 
-func (p *pressure) takeRefused() (owners []any) {
+func (p *pressure) takeRefused() (refused []refusal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	owners, p.refused = p.refused, nil
-	return owners
+	refused, p.refused = p.refused, nil
+	return refused
 }
 
 // egressThreshold returns the use of Egress above which the budget is under pressure. The other half of the available
@@ -160,9 +186,9 @@ func (p *pressure) sample() (stalls []*stall) {
 // shortage is the memory that a sweep should free.
 type shortage struct {
 	bytes     int64
-	spared    int64 // stalled holders may always retain this much together
-	sweeps    int   // the shortest stall that may be ended
-	responses []any // the owners whose stalled responses end regardless of bytes; a nil element selects all
+	spared    int64     // stalled holders may always retain this much together
+	sweeps    int       // the shortest stall that may be ended
+	responses []refusal // their stalled holders end regardless of bytes
 }
 
 // choose returns the holders to end. It sorts stalls.
@@ -178,7 +204,7 @@ func (n shortage) choose(stalls []*stall) (victims []*stall) {
 	slices.SortFunc(stalls, func(a, b *stall) int { return cmp.Or(b.sweeps-a.sweeps, cmp.Compare(b.bytes, a.bytes)) })
 	for _, s := range stalls {
 		forBytes := n.bytes > 0 && stalled > n.spared && s.sweeps >= n.sweeps
-		forResponses := s.owner != nil && s.sweeps >= urgentSweeps && (slices.Contains(n.responses, s.owner) || slices.Contains(n.responses, nil))
+		forResponses := slices.ContainsFunc(n.responses, func(r refusal) bool { return r.selects(s) })
 		if !s.ended && (forBytes || forResponses) {
 			victims, n.bytes, stalled = append(victims, s), n.bytes-s.bytes, stalled-s.bytes
 		}

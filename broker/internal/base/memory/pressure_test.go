@@ -16,9 +16,9 @@ func TestShortageEndsTheLongestStalls(t *testing.T) {
 		"short stalls are spared": {shortage{bytes: 900, sweeps: stalledSweeps}, []int{70, 60}},
 		"urgent":                  {shortage{bytes: 900, sweeps: urgentSweeps}, []int{70, 60, 20}},
 		"a few are spared":        {shortage{bytes: 900, spared: 200, sweeps: urgentSweeps}, []int{70}},
-		"responses":               {shortage{sweeps: stalledSweeps, responses: []any{nil}}, []int{20}},
-		"the tenant's responses":  {shortage{sweeps: stalledSweeps, responses: []any{"a"}}, []int{20}},
-		"another tenant's":        {shortage{sweeps: stalledSweeps, responses: []any{"b"}}, nil},
+		"responses":               {shortage{sweeps: stalledSweeps, responses: []refusal{{nil, urgentSweeps}}}, []int{20}},
+		"the tenant's responses":  {shortage{sweeps: stalledSweeps, responses: []refusal{{"a", urgentSweeps}}}, []int{20}},
+		"another tenant's":        {shortage{sweeps: stalledSweeps, responses: []refusal{{"b", urgentSweeps}}}, nil},
 	} {
 		var got []int
 		for _, s := range c.need.choose([]*stall{
@@ -32,6 +32,25 @@ func TestShortageEndsTheLongestStalls(t *testing.T) {
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: choose returned the stalls %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+type partOf string
+
+func (p partOf) Whole() any { return string(p) }
+
+func TestRefusalSelectsOnlyItsOwnLimit(t *testing.T) {
+	holder := &stall{owner: partOf("slow"), sweeps: urgentSweeps}
+	for r, want := range map[refusal]bool{
+		{"slow", urgentSweeps}:         true,
+		{partOf("slow"), urgentSweeps}: true,
+		{"slow", stalledSweeps}:        false,
+		{"prompt", urgentSweeps}:       false,
+		{nil, urgentSweeps}:            false,
+	} {
+		if got := r.selects(holder); got != want {
+			t.Errorf("%+v selects %+v: got %t, want %t", r, holder, got, want)
 		}
 	}
 }

@@ -83,6 +83,15 @@ func search(batches []*encodedBatch, offset uint64) int {
 	return i
 }
 
+// has reports whether a cached batch covers the position.
+func (c *batchCache) has(at position) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	batches := c.byShard[at.shard]
+	i := search(batches, at.offset)
+	return i < len(batches) && batches[i].from <= at.offset
+}
+
 // get returns consecutive batches, the first of which covers the position. If that one is not cached, get calls load
 // with the offset at which cached batches resume, or 0. Concurrent callers share a load. A cached batch that starts below
 // oldest is not used, because it contains deleted records.

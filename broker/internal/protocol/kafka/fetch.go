@@ -175,7 +175,7 @@ func (f *fetch) poll(ctx context.Context, minBytes int, wait time.Duration) {
 			}
 			f.full = false
 			for i := range f.partitions {
-				f.partitions[i].full = false
+				f.partitions[i].full = f.partitions[i].preferred >= 0
 			}
 			continue
 		}
@@ -251,7 +251,7 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 			f.shrink()
 		}
 		room := min(p.maxBytes-p.bytes, f.maxBytes-f.bytes)
-		if p.full = f.full || room <= 0 && f.bytes > 0; p.full {
+		if p.full = f.full || f.bytes > 0 && (room <= 0 || f.isNearlyAllowed(r, p.next)); p.full {
 			return nil
 		}
 		batches, err := f.c.readBatches(ctx, r, p.next, bounds, room, f.codecs)
@@ -301,6 +301,13 @@ func (f *fetch) cutAt(p *fetchedPartition) int {
 		return math.MaxInt
 	}
 	return min(p.maxBytes, f.maxBytes)
+}
+
+// isNearlyAllowed reports whether the rest of a slow or unproven consumer's allowance is too small for a read of the log
+// at offset. The read's first batch would probably not fit.
+func (f *fetch) isNearlyAllowed(r *partitionReader, offset uint64) bool {
+	return !f.c.quota.Prompt() && f.bytes > service.RequestOverhead && f.c.quota.Allowance()-f.bytes < encodedBatchBytes &&
+		r.shard.BatchLog(offset) != nil
 }
 
 // shrink lowers the response's limit to the consumer's allowance, which changes while other fetches collect records.
@@ -385,9 +392,35 @@ func (f *fetch) respond(req *kmsg.FetchRequest) error {
 	if !f.c.quota.Proven(f.bytes) {
 		limit, frame.spans = unprovenUnsentBytes, nil // a corked socket could hold back more than the limit
 	}
-	if limit != f.c.unsentLimit {
-		f.c.unsentLimit = limit
-		f.c.raw.LimitUnsent(limit)
+	return f.c.writeLimited(&frame, owner, limit)
+}
+
+// writeLimited is like writeVectored, with a limit on the socket's unsent bytes, or 0 for the system's default.
+func (c *conn) writeLimited(frame *vectoredFrame, owner *service.Budget, limit int) error {
+	if limit != c.unsentLimit {
+		c.unsentLimit = limit
+		c.raw.LimitUnsent(limit)
 	}
-	return f.c.writeVectored(&frame, owner)
+	if limit > 0 {
+		defer c.liftUnsentLimitLater()()
+	}
+	return c.writeVectored(frame, owner)
+}
+
+// liftUnsentLimitLater lets the kernel queue the rest of a response after half of the write timeout, unless memory is
+// short. A consumer that prefetches can then pause for longer than the timeout. Call stop after the write.
+func (c *conn) liftUnsentLimitLater() (stop func()) {
+	done := make(chan struct{})
+	timer := time.AfterFunc(c.srv.cfg.WriteTimeout/2, func() {
+		defer close(done)
+		if !c.queue.UnderPressure() {
+			c.unsentLimit = 0
+			c.raw.LimitUnsent(0)
+		}
+	})
+	return func() {
+		if !timer.Stop() {
+			<-done
+		}
+	}
 }

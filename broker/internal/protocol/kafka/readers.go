@@ -227,6 +227,10 @@ func (c *conn) readBatches(ctx context.Context, r *partitionReader, offset uint6
 	if r.shard.HasCompressed() { // otherwise all clients share one encoding
 		key.codecs = codecs
 	}
+	// The wait precedes the load, because a prompt consumer may share that.
+	if !c.quota.Prompt() && !c.srv.batches.has(position{key, offset}) && r.shard.BatchLog(offset) != nil {
+		defer c.quota.AwaitReadTurn(ctx)()
+	}
 	return c.srv.batches.get(ctx, position{key, offset}, b.Oldest, func(end uint64) ([]*encodedBatch, error) {
 		o := stream.ReadOptions{From: offset, End: b.End, MaxRecords: maxReadRecords, MaxBytes: min(max(maxBytes, minReadBytes), maxReadBytes)}
 		if end != 0 {
