@@ -20,11 +20,14 @@ const (
 )
 
 // clientTimeouts limits the time that a new connection takes for its handshake and to authenticate. Time during which
-// the broker has a backlog of handshakes does not count, up to maxQueueWait, unless the connection's slot is needed.
+// the broker has a backlog of handshakes or lacks CPU does not count, up to maxQueueWait, unless slots are scarce.
 type clientTimeouts struct {
 	queue   *handshakeQueue
 	limiter *connLimiter
+	clock   *ownClock
 }
+
+func (t clientTimeouts) brokerIsLate() bool { return t.queue.backlogged() || t.clock.starved.Load() }
 
 // after calls expire in its own goroutine once the client has used up the limit. stop reports whether it prevented that.
 func (t clientTimeouts) after(remote net.Addr, limit time.Duration, expire func()) (stop func() bool) {
@@ -32,7 +35,7 @@ func (t clientTimeouts) after(remote net.Addr, limit time.Duration, expire func(
 	var timer *time.Timer
 	step, latest, stepsLeft := limit/timeoutSteps, time.Now().Add(limit+maxQueueWait), timeoutSteps
 	timer = time.AfterFunc(time.Hour, func() {
-		if !t.queue.backlogged() || t.limiter.freeSlots(remote) == 0 {
+		if !t.brokerIsLate() || t.limiter.nearLimit(remote) {
 			stepsLeft--
 		}
 		switch left := time.Until(latest); {
@@ -53,10 +56,10 @@ func (t clientTimeouts) after(remote net.Addr, limit time.Duration, expire func(
 
 // extendsQUIC reports whether a new QUIC handshake gets the time for a backlog. quic-go fixes the timeout at the first
 // packet, so the time is granted in advance. It cannot be withdrawn, so such handshakes leave a quarter of the available
-// slots free.
+// slots free, and a quarter of their address's.
 func (t clientTimeouts) extendsQUIC(remote net.Addr) bool {
 	handshakes := t.limiter.handshakes()
-	return (handshakes >= minBurst || t.queue.backlogged()) && handshakes/3 < t.limiter.freeSlots(remote)
+	return (handshakes >= minBurst || t.brokerIsLate()) && handshakes/3 < t.limiter.freeSlots(remote) && !t.limiter.addressCrowded(remote)
 }
 
 // configureQUIC returns the listener's configuration. quic-go derives the lifetime of Retry tokens from that

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"testing"
 	"time"
@@ -107,15 +108,51 @@ func TestLongQUICHandshakesLeaveSlotsFree(t *testing.T) {
 		established, handshakes int
 		want                    time.Duration
 	}{{0, 0, usual}, {0, 31, usual}, {0, 32, long}, {0, 749, long}, {0, 750, usual}, {900, 74, long}, {900, 75, usual}} {
-		limiter := newConnLimiter(1000, 1000, m.Sessions.Rejected, slog.New(slog.DiscardHandler))
+		limiter := newConnLimiter(1000, 2000, m.Sessions.Rejected, slog.New(slog.DiscardHandler))
 		for range tt.established + tt.handshakes {
 			testkit.Must(t, limiter.acquire(&connSlot{}))
 		}
 		limiter.established = tt.established
-		outer := clientTimeouts{newHandshakeQueue(1, nil), limiter}.configureQUIC(&quic.Config{HandshakeIdleTimeout: usual})
+		outer := clientTimeouts{newHandshakeQueue(1, nil), limiter, newOwnClock(false)}.configureQUIC(&quic.Config{HandshakeIdleTimeout: usual})
 		got, err := outer.GetConfigForClient(&quic.ClientInfo{RemoteAddr: &net.UDPAddr{}})
 		if err != nil || got.HandshakeIdleTimeout != tt.want {
 			t.Errorf("configuration with %+v: got %+v, %v", tt, got, err)
+		}
+	}
+}
+
+func limiterWith(t *testing.T, maximum, perAddr, fromEach, addresses int) *connLimiter {
+	t.Helper()
+	m, err := metrics.New(nil)
+	testkit.Must(t, err)
+	l := newConnLimiter(maximum, perAddr, m.Sessions.Rejected, slog.New(slog.DiscardHandler))
+	for i := range fromEach * addresses {
+		testkit.Must(t, l.acquire(&connSlot{addr: netip.AddrFrom4([4]byte{10, 0, 0, byte(i % addresses)})}))
+	}
+	return l
+}
+
+func TestBacklogExtendsNothingNearALimit(t *testing.T) {
+	for used, want := range map[int]time.Duration{50: time.Second + maxQueueWait, 99: time.Second} {
+		simulate(t, func(t *testing.T) {
+			timeouts := clientTimeouts{newHandshakeQueue(1, nil), limiterWith(t, 100, 100, 1, used), newOwnClock(false)}
+			timeouts.queue.waiting.Add(1)
+			began, expired := time.Now(), make(chan struct{})
+			timeouts.after(peerAt{1}.RemoteAddr(), time.Second, func() { close(expired) })
+			<-expired
+			if got := time.Since(began); got != want {
+				t.Errorf("timeout with %d of 100 slots in use = %v, want %v", used, got, want)
+			}
+		})
+	}
+}
+
+func TestAddressLimitAffectsOnlyItsOwnQUICHandshakes(t *testing.T) {
+	timeouts := clientTimeouts{newHandshakeQueue(1, nil), limiterWith(t, 1000, 16, 12, 5), newOwnClock(false)}
+	for last, want := range map[byte]bool{1: false, 200: true} {
+		remote := &net.UDPAddr{IP: net.IPv4(10, 0, 0, last)}
+		if got := timeouts.extendsQUIC(remote); got != want {
+			t.Errorf("extendsQUIC(%v) = %v, want %v", remote, got, want)
 		}
 	}
 }

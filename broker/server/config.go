@@ -193,6 +193,8 @@ type Config struct {
 	flushInterval time.Duration // the polling interval of connection.Flush; tests lengthen it
 	// longIdleTimeout is the idle timeout that allows for the longest probe interval.
 	longIdleTimeout time.Duration
+	// clock, if set, replaces the clock that measures the process.
+	clock *ownClock
 	// The shares adjust defaults when Memory is resized. Each is nil if its limit was configured.
 	windowShare, ingressShare, partialFrameShare *memory.Share
 }

@@ -42,6 +42,11 @@ type costMeter struct {
 
 	average time.Duration
 	weight  int // the number of connections that average represents
+
+	// shortfall is the average share of the turns' cores that other processes or a quota withheld while connections
+	// arrived. shortfallWeight is the number of connections that it represents.
+	shortfall       float64
+	shortfallWeight int
 }
 
 func newCostMeter() costMeter {
@@ -82,6 +87,20 @@ func (m *costMeter) sample(now time.Time) {
 	}
 }
 
+// sampleLoad records how much CPU was available to the latest arrivals. Call it before sample.
+func (m *costMeter) sampleLoad(load cpuLoad) {
+	if m.arrivals == 0 {
+		return
+	}
+	var shortfall float64
+	if load.starved() {
+		// The process's threads also wait for each other, so the cores that it did use are a lower limit.
+		shortfall = max(min(load.waitShare(), 1-load.running/float64(handshakeTurns())), 0)
+	}
+	m.shortfall += (shortfall - m.shortfall) * float64(m.arrivals) / float64(m.shortfallWeight+m.arrivals)
+	m.shortfallWeight = min(m.shortfallWeight+m.arrivals, costHistory)
+}
+
 // cost returns the CPU time of one new connection.
 func (m *costMeter) cost() time.Duration {
 	estimate := m.estimate()
@@ -97,5 +116,5 @@ func (m *costMeter) cores(now time.Time) float64 {
 	if m.quotaAt.IsZero() || now.Sub(m.quotaAt) >= quotaRefresh {
 		m.quota, m.quotaAt = m.readQuota(), now
 	}
-	return min(float64(handshakeTurns()), m.quota)
+	return min(float64(handshakeTurns())*(1-m.shortfall), m.quota)
 }

@@ -118,13 +118,13 @@ func (l *connLimiter) handshakes() int {
 	return l.total - l.established
 }
 
-// freeSlots returns how many more connections like remote's the limits allow.
+// freeSlots returns how many more connections of remote's transport the limits allow from all addresses together.
 func (l *connLimiter) freeSlots(remote net.Addr) int {
 	slot := newConnSlot(remote)
 	inMemory := (l.memory.LimitFor(memory.Connections) - l.memory.Used(memory.Connections)) / slot.bytes()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	free := min(l.max-l.total, l.perAddr-l.byAddr[slot.addr])
+	free := l.max - l.total
 	if slot.isTCP {
 		free = min(free, l.maxTCP-l.tcp)
 	}
@@ -207,9 +207,11 @@ func (l *connLimiter) crowded() bool {
 
 // nearLimit is like crowded, but also considers the slots of one address and the memory for connections.
 func (l *connLimiter) nearLimit(remote net.Addr) bool {
-	if l.crowded() || l.memory.Used(memory.Connections) > l.memory.LimitFor(memory.Connections)/4*3 {
-		return true
-	}
+	return l.crowded() || l.memory.Used(memory.Connections) > l.memory.LimitFor(memory.Connections)/4*3 || l.addressCrowded(remote)
+}
+
+// addressCrowded reports whether remote's address uses at least three quarters of its slots.
+func (l *connLimiter) addressCrowded(remote net.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.byAddr[addrOf(remote)] >= l.perAddr-l.perAddr/4

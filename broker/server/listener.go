@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -98,7 +99,7 @@ func listen(ctx context.Context, cfg *Config, limiter *connLimiter, w *windows, 
 		ReadBuffer: report.ReadBuffer, WriteBuffer: report.WriteBuffer, WantedBuffer: report.Wanted,
 	}}
 	s.handshakes = newHandshakeQueue(handshakeTurns(), m.Sessions.HandshakesDeferred)
-	s.timeouts = clientTimeouts{s.handshakes, limiter}
+	s.timeouts = clientTimeouts{s.handshakes, limiter, cmp.Or(cfg.clock, newOwnClock(cfg.Network == nil))}
 	if tcp != nil {
 		mux := tcpConfig(cfg, w)
 		mux.HandshakeTimer = s.timeouts.after

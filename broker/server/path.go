@@ -18,18 +18,20 @@ func (s *Server) watchPaths() {
 	tick := time.NewTicker(udp.PathWatchInterval)
 	defer tick.Stop()
 	var backlog time.Duration
+	clock := s.socket.timeouts.clock
 	for {
 		select {
 		case <-s.closing:
 			return
-		case now := <-tick.C:
+		case due := <-tick.C:
+			load, counts := clock.tick(due, time.Now())
 			hasQUIC := s.connLimiter.hasQUIC()
-			if s.checkProbes(hasQUIC); !hasQUIC {
+			if s.checkProbes(hasQUIC, load, counts); !hasQUIC || !counts {
 				continue
 			}
 			var measured []time.Duration
 			for _, c := range s.connections() {
-				if q, ok := c.Conn.(transport.QUIC); ok && c.path.dead(now, q.ConnectionStats(), backlog, &measured) {
+				if q, ok := c.Conn.(transport.QUIC); ok && c.path.dead(clock.now, q.ConnectionStats(), backlog, &measured) {
 					s.cfg.Log.Warn("connection closed: packets arrive from the client, but it acknowledges none; the network may be dropping large datagrams",
 						slog.String("remote", c.RemoteAddr().String()))
 					c.close(closePathLost, "path lost")

@@ -81,7 +81,7 @@ type probeState struct {
 	spread           time.Duration // the redial spread that the client knows
 	announcing       bool
 	received         uint64        // the packets received at the last sweep; QUIC only
-	silentFor        time.Duration // counted in sweeps, so that a pause of this process closes no connection
+	silentFor        time.Duration // on the ownClock
 }
 
 func newProbeSchedule(idleTimeout time.Duration) *probeSchedule {
@@ -135,8 +135,8 @@ func (c *connection) expectProbes(interval time.Duration) {
 }
 
 // sweep returns the QUIC connections whose probes have stopped, and the connections that need a new interval or
-// spread. Call it every udp.PathWatchInterval.
-func (p *probeSchedule) sweep(hasQUIC bool) (silent, outdated []*connection) {
+// spread. Call it with the results of every ownClock.tick.
+func (p *probeSchedule) sweep(hasQUIC bool, load cpuLoad, counts bool) (silent, outdated []*connection) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	interval, spread := p.interval, p.spread
@@ -146,6 +146,7 @@ func (p *probeSchedule) sweep(hasQUIC bool) (silent, outdated []*connection) {
 		p.paused = growthPause
 	}
 	p.swept = len(p.conns)
+	p.meter.sampleLoad(load)
 	p.meter.sample(time.Now())
 	if p.spreadAge++; !p.stopping && (p.paused > 0 || p.spreadAge > min(p.visited/spreadConnsPerSweep, maxSpreadAge)) {
 		p.spread, p.spreadAge = p.currentSpread(), 0
@@ -161,7 +162,9 @@ func (p *probeSchedule) sweep(hasQUIC bool) (silent, outdated []*connection) {
 		if st.quic != nil {
 			stats := st.quic.ConnectionStats()
 			timeout = max(timeout, minSilenceRTTs*stats.SmoothedRTT)
-			st.silentFor += udp.PathWatchInterval
+			if counts {
+				st.silentFor += udp.PathWatchInterval
+			}
 			if stats.PacketsReceived != st.received {
 				st.received, st.silentFor = stats.PacketsReceived, 0
 			}
@@ -179,8 +182,8 @@ func (p *probeSchedule) sweep(hasQUIC bool) (silent, outdated []*connection) {
 }
 
 // checkProbes closes the connections whose probes have stopped, and announces a changed interval.
-func (s *Server) checkProbes(hasQUIC bool) {
-	silent, outdated := s.probes.sweep(hasQUIC)
+func (s *Server) checkProbes(hasQUIC bool, load cpuLoad, counts bool) {
+	silent, outdated := s.probes.sweep(hasQUIC, load, counts)
 	for _, c := range silent {
 		s.cfg.Log.Debug("connection closed: the client's probes have stopped", slog.String("remote", c.RemoteAddr().String()))
 		c.close(closeUnresponsive, "no probe received")

@@ -59,7 +59,9 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 	if s.socket, err = listen(ctx, &s.cfg, s.connLimiter, s.windows, cfg.Metrics); err != nil {
 		return nil, err
 	}
-	s.svc = service.New(cfg.serviceConfig())
+	svcConfig := cfg.serviceConfig()
+	svcConfig.AuthTimer = s.socket.timeouts.after
+	s.svc = service.New(svcConfig)
 	s.probes.clients, s.probes.fixedCost = s.svc.Conns, cfg.Tuning.RedialCost
 	s.native = &native.Protocol{Service: s.svc, AlwaysProxy: cfg.AlwaysProxy, AnswerTimeout: cfg.AnswerTimeout, EventStreamWait: cfg.EventStreamWait}
 	if err = s.listenKafka(ctx); err == nil {

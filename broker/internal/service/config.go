@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"log/slog"
+	"net"
 	"time"
 
 	"felix.dev/felix/broker/auth"
@@ -63,6 +64,17 @@ type Config struct {
 	IngressBytes, ConnectionIngressBytes, ShardIngressBytes, PartialFrameBytes int64
 	AuthTimeout, PrepareWait, PublishIngressWait, OverloadRetry                time.Duration
 
+	// AuthTimer, if set, replaces time.AfterFunc in AfterAuthTimeout.
+	AuthTimer func(remote net.Addr, limit time.Duration, expire func()) (stop func() bool)
+
 	// IngressShare and PartialFrameShare adjust their limits when Memory is resized. Each is nil if its limit is fixed.
 	IngressShare, PartialFrameShare *memory.Share
+}
+
+// AfterAuthTimeout calls expire once a client has used up its time to authenticate. stop reports whether it prevented that.
+func (c *Config) AfterAuthTimeout(remote net.Addr, limit time.Duration, expire func()) (stop func() bool) {
+	if c.AuthTimer == nil {
+		return time.AfterFunc(limit, expire).Stop
+	}
+	return c.AuthTimer(remote, limit, expire)
 }

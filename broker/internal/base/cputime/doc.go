@@ -1,2 +1,3 @@
-// Package cputime reports the CPU time and the CPU quota of this process. It has no state, and is safe for concurrent use.
+// Package cputime reports the CPU time, the run-queue wait and the CPU quota of this process. It has no state, and is
+// safe for concurrent use.
 package cputime

@@ -66,13 +66,16 @@ type socket struct {
 	calls         map[uint32]*socketCall
 	inFlight      int
 	inFlightBytes int64
-	timer         *time.Timer // the deadline for authentication, and then the next ping
+	timer         *time.Timer // the next ping, once the client has authenticated
+	stopAuthTimer func() bool
 }
 
 func (s *socket) start(top net.Conn) {
 	s.out, s.session = wsapi.NewWriter(&s.admitted.PushConn, top, s.writeTimeout), s.conn.NewSession()
 	s.mu.Lock()
-	s.timer = time.AfterFunc(s.svc.AuthTimeout, s.tick)
+	s.timer = time.AfterFunc(time.Hour, s.tick)
+	s.timer.Stop()
+	s.stopAuthTimer = s.svc.AfterAuthTimeout(top.RemoteAddr(), s.svc.AuthTimeout, s.tick)
 	s.mu.Unlock()
 	s.top, s.in = top, bufio.NewReaderSize(top, socketReadBytes)
 	go s.run() // Service.Close waits for the reader, because it closes s.conn
@@ -119,6 +122,7 @@ func (s *socket) close(code ws.StatusCode, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.timer.Stop()
+	s.stopAuthTimer()
 	defer s.admitted.Interrupt()
 	_ = s.admitted.SetReadDeadline(time.Now().Add(closeGrace)) // fails only on a closed connection
 }
@@ -291,6 +295,7 @@ func (s *socket) authenticate(tenant, token string) *stream.Error {
 	}
 	if s.principal.Store(s.session.Principal()); first {
 		s.admitted.authenticated.Store(true)
+		s.stopAuthTimer()
 		s.pacer.CountArrival()
 		s.scheduleTick()
 	}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -140,10 +141,12 @@ func (c *conn) serve() {
 	if c.srv.cfg.Crowded() {
 		authTimeout /= 10
 	}
+	var err error
 	if c.srv.cfg.Anonymous != nil {
-		authTimeout = idleTimeout
+		err = c.socket.SetDeadline(time.Now().Add(idleTimeout))
+	} else {
+		err = c.serveUntilAuthenticated(authTimeout)
 	}
-	err := c.socket.SetDeadline(time.Now().Add(authTimeout))
 	for err == nil {
 		err = c.serveRequest()
 	}
@@ -157,6 +160,22 @@ func (c *conn) serve() {
 		}
 	}
 	c.logClose(err)
+}
+
+// serveUntilAuthenticated serves requests until the client has authenticated or has used up the limit.
+func (c *conn) serveUntilAuthenticated(limit time.Duration) (err error) {
+	var expired atomic.Bool
+	stop := c.svc.AfterAuthTimeout(c.socket.RemoteAddr(), limit, func() {
+		expired.Store(true)
+		_ = c.socket.SetDeadline(time.Unix(1, 0)) // fails only on a closed socket
+	})
+	for err == nil && !c.authenticated() && !expired.Load() { // a request can replace the deadline
+		err = c.serveRequest()
+	}
+	if !stop() && err == nil {
+		return errIdle
+	}
+	return err
 }
 
 // serveRequest reads and handles one request. An error closes the connection.
