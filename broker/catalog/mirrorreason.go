@@ -43,7 +43,7 @@ type superseded struct {
 	Source string `json:"source"`
 	// Deleted is the time of the deletion. The lost cluster may have recreated the source before the failover.
 	Deleted time.Time `json:"deleted"`
-	// Turn is the turn of the deleted stream. A source with the same turn was promoted in a later failover.
+	// Turn is the turn of the deleted stream. A source that has reached it may be in production, so it is copied.
 	Turn uint64 `json:"turn"`
 }
 
@@ -56,7 +56,7 @@ func (m Mirror) supersededAt(deleted time.Time) superseded {
 
 func (s superseded) rejects(n *NewStandby) bool {
 	older := !n.SourceCreated.IsZero() && n.SourceCreated.Before(s.Deleted)
-	return s.Source != "" && !n.Resync && n.Turn != s.Turn && (n.Peer == s.Source || older)
+	return s.Source != "" && !n.Resync && n.Turn < s.Turn && (n.Peer == s.Source || older)
 }
 
 func usesRoleReason(cmd Command) bool {

@@ -74,10 +74,6 @@ func TestStreamDeletedAfterAFailoverIsNotCopiedAgain(t *testing.T) {
 	if g := c.State().tombstones.find(name("s").key()).value; g.superseded.rejects(&promoted) {
 		t.Errorf("copy a source that has reached the turn of the tombstone %+v: got a rejection, want none", g)
 	}
-	promoted.Turn = 2 // it was ahead of its standby before the failover
-	if g := c.State().tombstones.find(name("s").key()).value; !g.superseded.rejects(&promoted) {
-		t.Errorf("copy a source with a higher turn than the tombstone %+v: got no rejection, want one", g)
-	}
 	create.Standby.Resync = true
 	_, _, err = c.CreateFrom(create)
 	testkit.Must(t, err)

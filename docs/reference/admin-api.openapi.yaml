@@ -1993,7 +1993,7 @@ components:
           description: Whether to copy the source even if a stream that replaced it in a failover was deleted.
           type: boolean
         source_created_at:
-          description: Creation time of the source. A source that is older than such a deletion is rejected, unless resync is set or its turn equals that of the deleted stream.
+          description: Creation time of the source. A source that is older than such a deletion is rejected, unless resync is set or its turn has reached that of the deleted stream.
           type: string
           format: date-time
     StandbyUpdate:
