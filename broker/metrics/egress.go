@@ -9,6 +9,6 @@ type Egress struct {
 
 func newEgress(b *builder) Egress {
 	return Egress{
-		LogReads: b.counter("felix_egress_log_reads_total", "Pages read from logs for subscriptions behind the tail ring."),
+		LogReads: b.counter("felix_egress_log_reads_total", "Pages read from logs instead of the tail ring, for subscriptions and Kafka fetches."),
 	}
 }

@@ -56,7 +56,11 @@ func (m *graceMeter) raise(grace, decay time.Duration, now time.Time) {
 // ownGrace returns the grace period for this process's own delays. It includes the delay of a tick that is still
 // overdue, because after a pause any other timer can fire before the ticker does.
 func (n *Node) ownGrace(now time.Time) time.Duration {
-	return max(n.cfg.Timings.graceFor(n.tickDelay(now)), n.lateTicks.current(now))
+	return max(n.cfg.Timings.graceFor(n.tickDelay(now)), n.recordedGrace(now))
+}
+
+func (n *Node) recordedGrace(now time.Time) time.Duration {
+	return max(n.lateTicks.current(now), n.pauses.current(now))
 }
 
 // tickDelay returns how late the current tick is.
@@ -70,11 +74,11 @@ func (n *Node) tickDelay(now time.Time) time.Duration {
 
 // observeTick records the delay of a tick. A delay that exceeds the current timeout was a pause.
 func (n *Node) observeTick(delay time.Duration, now time.Time) {
-	t, decay := n.cfg.Timings, graceDecay
-	if delay >= t.leaderSilenceLimit(false, n.lateTicks.current(now)) {
-		decay = pauseDecay
+	if t := n.cfg.Timings; delay < t.leaderSilenceLimit(false, n.recordedGrace(now)) {
+		n.lateTicks.raise(t.graceFor(delay), graceDecay, now)
+	} else {
+		n.pauses.raise(t.graceFor(delay), pauseDecay, now)
 	}
-	n.lateTicks.raise(t.graceFor(delay), decay, now)
 }
 
 // grace returns the time to add to a timeout that waits for the link's server.

@@ -30,6 +30,7 @@ type Node struct {
 	watchClock atomic.Int64    // the watchdogs' time in nanoseconds, which excludes process pauses
 	tickDue    atomic.Int64    // when tickLoop should wake next, in nanoseconds since startedAt; 0 before it starts
 	lateTicks  graceMeter      // the grace period for the delays of tickLoop
+	pauses     graceMeter      // the same for single pauses
 	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
 	inbound    inboundConns

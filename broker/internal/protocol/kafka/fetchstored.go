@@ -26,12 +26,14 @@ type storedRead struct {
 // any record. It returns none if the log cannot be read, because Shard.Read reports errors and requests repairs.
 func (c *conn) readStored(period *stream.Following, log *seglog.Log, key shardKey, o stream.ReadOptions, bounds stream.Bounds) ([]*encodedBatch, error) {
 	for {
-		cost, err := c.reserveRead(o)
+		charged := o
+		charged.MaxBytes = max(o.MaxBytes, maxReadBytes/2) // the charge is twice this, and must cover the buffer
+		cost, err := c.reserveRead(charged)
 		if err != nil {
 			return nil, err
 		}
 		r := storedRead{key: key, oldest: bounds.Oldest, next: o.From, bytesLeft: o.MaxBytes}
-		err = period.ReadLog(func() { r.read(log, o, bounds.End) })
+		err = period.ReadLog(func() { r.read(log, o, min(bounds.End, bounds.Mark)) })
 		if c.session.ReleaseRequest(cost); err != nil {
 			return nil, err
 		}
