@@ -11,9 +11,13 @@ type Followers interface {
 	Eligible(st *stream.Stream, shard uint32, zone string) bool
 	Select(ctx context.Context, st *stream.Stream, shard uint32, zone, client string) (to *stream.Elsewhere, later bool)
 	Spread(ctx context.Context, st *stream.Stream, shard uint32, zone string, served int) *stream.Elsewhere
+	Open(ctx context.Context, st *stream.Stream, shard uint32) (*stream.Following, error)
+}
+
+// levelers is an optional part of Followers, to which no method can be added because applications may implement it.
+type levelers interface {
 	Crowded(served int) bool
 	NewLeveler(st *stream.Stream, shard uint32) func(ctx context.Context, served int) (int, *stream.Moved)
-	Open(ctx context.Context, st *stream.Stream, shard uint32) (*stream.Following, error)
 }
 
 // MayFollow reports whether a replica on this broker, if readable, may serve a subscriber in zone as a follower.

@@ -37,17 +37,17 @@ type crowd struct {
 }
 
 // levelReplicas moves subscribers away from replicas that have more than the others, until ctx ends.
-func (s *Service) levelReplicas(ctx context.Context) {
+func (s *Service) levelReplicas(ctx context.Context, l levelers) {
 	crowds := map[*stream.Shard]*crowd{}
 	for sleep.For(ctx, levelInterval) == nil && !s.Draining() {
-		movable := s.movableSubscriptions()
+		movable := s.movableSubscriptions(l)
 		maps.DeleteFunc(crowds, func(shard *stream.Shard, _ *crowd) bool { return movable[shard] == nil })
 		var checks errgroup.Group
 		checks.SetLimit(maxLevelChecks)
 		for shard, subs := range movable {
 			c := crowds[shard]
 			if c == nil {
-				c = &crowd{excess: s.Followers.NewLeveler(subs[0].movableIn, subs[0].Info().Shard)}
+				c = &crowd{excess: l.NewLeveler(subs[0].movableIn, subs[0].Info().Shard)}
 				crowds[shard] = c
 			}
 			checks.Go(func() error { c.choose(ctx, shard, subs); return nil })
@@ -67,7 +67,7 @@ func (s *Service) levelReplicas(ctx context.Context) {
 }
 
 // movableSubscriptions returns the subscriptions for which AllowMove had an effect, for each crowded shard.
-func (s *Service) movableSubscriptions() map[*stream.Shard][]*Subscription {
+func (s *Service) movableSubscriptions(l levelers) map[*stream.Shard][]*Subscription {
 	byShard := map[*stream.Shard][]*Subscription{}
 	for _, sub := range s.openSubscriptions.snapshot() {
 		if sub.movableIn != nil {
@@ -75,7 +75,7 @@ func (s *Service) movableSubscriptions() map[*stream.Shard][]*Subscription {
 		}
 	}
 	maps.DeleteFunc(byShard, func(shard *stream.Shard, _ []*Subscription) bool {
-		return !s.Followers.Crowded(shard.SubscriptionCount()) || !shard.AllowsFollowers()
+		return !l.Crowded(shard.SubscriptionCount()) || !shard.AllowsFollowers()
 	})
 	return byShard
 }

@@ -87,7 +87,9 @@ func New(cfg *Config) *Service {
 	}
 	if s.Followers != nil {
 		s.runPeriodically(ctx, proxyReturnInterval, func(time.Time) { s.returnToLocalReplicas(ctx) })
-		s.tasks.Go(func() { s.levelReplicas(ctx) })
+	}
+	if l, ok := s.Followers.(levelers); ok {
+		s.tasks.Go(func() { s.levelReplicas(ctx, l) })
 	}
 	if caches := s.cacheDirectory(); caches != nil {
 		s.tasks.Go(func() { s.caches.Run(ctx, caches.CacheShards) })
