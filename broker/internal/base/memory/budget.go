@@ -21,6 +21,8 @@ type Budget struct {
 	reclaimers reclaimers
 	pressure   pressure
 	tiers      [numTiers]cacheSet
+	views      cacheSet
+	viewBytes  atomic.Int64
 }
 
 // New returns a budget of limit bytes. Refusals are logged to log, which should limit their rate and may be nil.

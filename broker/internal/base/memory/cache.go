@@ -47,10 +47,12 @@ type cacheSet struct {
 
 // Track lets the budget shrink c, which charges its own memory. The caches of a tier shrink to equal shares.
 func (b *Budget) Track(t Tier, c Cache) {
-	if b == nil {
-		return
+	if b != nil {
+		b.tiers[t].add(c)
 	}
-	s := &b.tiers[t]
+}
+
+func (s *cacheSet) add(c Cache) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.caches == nil {
@@ -62,10 +64,12 @@ func (b *Budget) Track(t Tier, c Cache) {
 
 // Untrack undoes Track. A pass that has already begun may still call c.
 func (b *Budget) Untrack(t Tier, c Cache) {
-	if b == nil {
-		return
+	if b != nil {
+		b.tiers[t].remove(c)
 	}
-	s := &b.tiers[t]
+}
+
+func (s *cacheSet) remove(c Cache) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.caches, c)

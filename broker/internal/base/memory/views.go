@@ -1,0 +1,41 @@
+package memory
+
+// Views use at most maxViewBytes and 1/viewDivisor of the budget. They shrink by 1/viewHeadroom of that limit at once.
+const maxViewBytes, viewDivisor, viewHeadroom = 128 << 20, 4, 8
+
+// TrackView is like Track for a cache of the latest record of each key. Such caches are Reloadable, and also share a
+// limit of their own, because their size depends on the number of keys.
+func (b *Budget) TrackView(c Cache) {
+	if b != nil {
+		b.Track(Reloadable, c)
+		b.views.add(c)
+	}
+}
+
+// UntrackView undoes TrackView.
+func (b *Budget) UntrackView(c Cache) {
+	if b != nil {
+		b.Untrack(Reloadable, c)
+		b.views.remove(c)
+	}
+}
+
+// ChargeViews is like Charge for the memory of views, which counts as Rings. It shrinks the largest views if their limit
+// is exceeded.
+func (b *Budget) ChargeViews(n int64) {
+	if b == nil || n == 0 {
+		return
+	}
+	if total, limit := b.viewBytes.Add(n), min(maxViewBytes, b.Limit()/viewDivisor); n > 0 && total > limit {
+		b.views.shrink(total-limit+limit/viewHeadroom, 0)
+	}
+	b.Charge(Rings, n)
+}
+
+// ViewBytes returns the total of ChargeViews.
+func (b *Budget) ViewBytes() int64 {
+	if b == nil {
+		return 0
+	}
+	return b.viewBytes.Load()
+}
