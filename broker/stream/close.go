@@ -49,6 +49,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 		s.producerExpiry.stop()
 		s.tasks.Wait() // the queue is closed and empty, so no new task can start
 		s.endSubscriptions(reason)
+		s.views.removeUnused()
 		s.tail.stopAccounting()
 	})
 	return err
@@ -59,6 +60,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 func (s *Shard) CloseLog() error {
 	s.tail.stopAccounting()
 	s.producerExpiry.stop()
+	s.views.close()
 	defer s.releaseState()
 	if s.Info().Subscriptions == 0 {
 		s.tail.clear()

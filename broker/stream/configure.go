@@ -51,6 +51,9 @@ func (s *Subscription) setQueue(q Queue) {
 	if s.opts.QueueEntries > 0 {
 		q.Entries = s.opts.QueueEntries
 	}
+	if s.opts.LatestPerKey {
+		q.OnFull = CatchUp
+	}
 	if old := s.queue.Swap(&q); old == nil || old.OnFull == q.OnFull {
 		return
 	}

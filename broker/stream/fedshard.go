@@ -183,6 +183,7 @@ func (s *Shard) Jump(next uint64) error {
 	m.next = next
 	m.staging = stagingCursor{end: next, position: s.tail.position()}
 	s.mark.Store(next)
+	s.restartViews()
 	s.announceJump()
 	return nil
 }

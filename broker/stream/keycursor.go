@@ -2,6 +2,7 @@ package stream
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport/prefetch"
@@ -18,10 +19,11 @@ const (
 // matchScratch recycles the buffers of filtered subscriptions, which keep none while they are idle.
 var matchScratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// keyCursor is the state of a subscription with a key filter. The subscription's position, and therefore its lag, counts
-// only matching records. Only the feeder uses the fields, except feed, which is constant.
+// keyCursor is the state of a subscription that omits records: one with a key filter or with LatestPerKey. The subscription's position, and therefore its lag, counts
+// only matching records. Only the feeder uses the fields, except feed and shape, which are constant.
 type keyCursor struct {
-	feed    *keyFeed
+	feed    *keyFeed // nil with SubscribeOptions.LatestPerKey
+	shape   Shape
 	passed  uint64 // the feed counts the subscription as a reader of the matches from this offset on
 	version uint64 // keyFeed.version when the feed was last read
 
@@ -58,21 +60,24 @@ type DeferredWaker interface {
 
 // WakeSource returns the shard, or for a filtered subscription a source that ignores commits without a match.
 func (s *Subscription) WakeSource() WakeSource {
-	if s.keys != nil {
+	switch {
+	case s.rounds != nil:
+		return s.rounds.pacer
+	case s.keys != nil:
 		return s.keys.feed
 	}
 	return s.shard
 }
 
 // Filtered reports whether the subscription has a key filter.
-func (s *Subscription) Filtered() bool { return s.keys != nil }
+func (s *Subscription) Filtered() bool { return !s.opts.Keys.IsZero() }
 
 // AddToPrefetch adds the memory that Direct and Advance use.
 func (s *Subscription) AddToPrefetch(l *prefetch.List) {
 	l.AddObject(s)
 	l.Add(s.queue.Load())
 	if s.keys != nil {
-		l.Add(s.keys, s.keys.feed.shape)
+		l.Add(s.keys, s.keys.shape)
 	}
 }
 
@@ -82,14 +87,17 @@ func (s *Subscription) joinFeed() position {
 	feed, from, at := d.join(feedID{s.opts.Keys, s.opts.EffectiveShape()})
 	s.opts.Keys = feed.keys // share the filter's memory
 	start := progress{at, s.startOffset, s.startOffset, d.round.Load()}
-	s.keys = &keyCursor{feed: feed, passed: from, written: start, pending: start}
+	s.keys = &keyCursor{feed: feed, shape: feed.shape, passed: from, written: start, pending: start}
 	return at
 }
 
 func (s *Subscription) leaveFeed() {
 	if k := s.keys; k != nil && !k.closed {
-		k.closed = true
-		s.shard.keys.leave(k.feed, k.passed)
+		if k.closed = true; s.rounds != nil {
+			s.rounds.close()
+		} else {
+			s.shard.keys.leave(k.feed, k.passed)
+		}
 	}
 }
 
@@ -107,6 +115,9 @@ func (s *Subscription) backlog(mark uint64) (next, records uint64) {
 	next = s.next.Load()
 	if s.keys == nil {
 		return next, s.shard.Between(next, mark)
+	}
+	if s.rounds != nil {
+		return next, s.rounds.backlog(next)
 	}
 	d, f := &s.shard.keys, s.keys.feed
 	d.mu.Lock()
@@ -170,6 +181,9 @@ func (s *Subscription) readFeed(dst []*match, maxBytes int) (_ []*match, limit u
 // fetchFiltered implements fetch for a filtered subscription. Unless mayScan is set, it returns Idle instead of reading
 // the ring or the log, or encoding a match that exceeds maxBytes.
 func (s *Subscription) fetchFiltered(maxBytes, pageBytes int, mayScan bool) (Piece, Status) {
+	if s.rounds != nil {
+		return s.fetchRound(maxBytes, pageBytes, mayScan)
+	}
 	k := s.keys
 	var buf [maxPieceMatches]*match
 	for {
@@ -201,17 +215,23 @@ func (s *Subscription) fetchFiltered(maxBytes, pageBytes int, mayScan bool) (Pie
 			s.releaseScratch()
 			return Piece{}, s.enterIdle(limit)
 		}
-		before := s.next.Load()
-		k.scans++
-		p, st, ok := s.step(maxBytes, pageBytes)
-		switch moved := s.next.Load() != before; {
-		case ok && (st != Idle || !moved):
+		if p, st, ok := s.scanStep(maxBytes, pageBytes); ok {
 			return p, st
-		case moved && s.needBytes == 0 && !ok: // return to the feeder, which checks that the client is still there
-			k.pending = k.written
-			return Piece{Next: s.next.Load()}, Ready
 		}
 	}
+}
+
+// scanStep reads the ring or the log. If the result is false, the caller must try again.
+func (s *Subscription) scanStep(maxBytes, pageBytes int) (Piece, Status, bool) {
+	before := s.next.Load()
+	s.keys.scans++
+	p, st, ok := s.step(maxBytes, pageBytes)
+	moved := s.next.Load() != before
+	if !ok && moved && s.needBytes == 0 { // return to the feeder, which checks that the client is still there
+		s.keys.pending = s.keys.written
+		return Piece{Next: s.next.Load()}, Ready, true
+	}
+	return p, st, ok && (st != Idle || !moved)
 }
 
 // positionNotice returns a frame without records that reports the cursor, if one is due: once in each round, during a
@@ -223,10 +243,10 @@ func (s *Subscription) positionNotice(round uint64) (Piece, bool) {
 		return Piece{}, false
 	}
 	due := round != k.written.round || k.scans >= scansPerNotice || k.written.reported < s.liveOffset && next >= s.liveOffset || k.caughtUp && s.stopReason.Load() != 0
-	if !due || k.pending.recordsEnd != k.written.recordsEnd && !k.caughtUp { // nothing may interrupt a partly written frame
+	if !due || k.unwritten() && !k.caughtUp { // nothing may interrupt a partly written frame
 		return Piece{}, false
 	}
-	notice, err := k.feed.shape.Append(s.takeScratch(), &Frame{Base: next, Skipped: s.skippedBefore(next, &k.written)})
+	notice, err := k.shape.Append(s.takeScratch(), &Frame{Base: next, Skipped: s.skippedBefore(next, &k.written)})
 	if err != nil {
 		s.finish(EndFailed, err)
 		return Piece{}, false
@@ -285,10 +305,10 @@ func (s *Subscription) admitRun(p *Piece, size int, after position, maxBytes int
 	return !s.exceedsBudget(size)
 }
 
-// appendRun adds the records of run from p.Next on to p, and reports whether all of them fit. If m is not nil, it is the
-// run's match, whose encoding may be shared.
-func (s *Subscription) appendRun(p *Piece, run *keyRun, m *match, after position) bool {
-	sent, shape := &s.keys.pending, s.keys.feed.shape
+// appendRun adds the records of run from p.Next on to p, and reports whether all of them fit. An encoding of the whole
+// run is shared through cache if it has at most maxShared bytes.
+func (s *Subscription) appendRun(p *Piece, run *keyRun, cache *atomic.Pointer[sharedEncoding], maxShared int, after position) bool {
+	sent, shape := &s.keys.pending, s.keys.shape
 	base := max(run.base, p.Next)
 	if p.Records > 0 && base >= s.splitAfter(sent.recordsEnd-1) {
 		return false
@@ -300,9 +320,9 @@ func (s *Subscription) appendRun(p *Piece, run *keyRun, m *match, after position
 	}
 	compressed := s.opts.Compressed && s.shard.compress.Load()
 	var e *sharedEncoding
-	shared := m != nil && m.shared && f.Records.Count == run.records.Count
+	shared := maxShared > 0 && f.Records.Count == run.records.Count
 	if shared {
-		e = m.encoded.Load()
+		e = cache.Load()
 	}
 	if e != nil && e.skipped == f.Skipped && e.compressed == compressed {
 		p.Bytes = append(p.Bytes, e.bytes...)
@@ -315,8 +335,8 @@ func (s *Subscription) appendRun(p *Piece, run *keyRun, m *match, after position
 			s.finish(EndFailed, err)
 			return false
 		}
-		if encoded := out[len(p.Bytes):]; shared && int64(len(encoded)) <= 2*m.cost() {
-			m.encoded.Store(&sharedEncoding{f.Skipped, compressed, append([]byte(nil), encoded...)})
+		if encoded := out[len(p.Bytes):]; shared && len(encoded) <= maxShared {
+			cache.Store(&sharedEncoding{f.Skipped, compressed, append([]byte(nil), encoded...)})
 		}
 		p.Bytes = out
 	}
@@ -332,7 +352,7 @@ func (s *Subscription) appendRun(p *Piece, run *keyRun, m *match, after position
 func (s *Subscription) pieceFromFeed(matches []*match, maxBytes int) (Piece, bool) {
 	p := s.beginFilteredPiece()
 	for _, m := range matches {
-		if !s.admitRun(&p, int(m.after.bytes-m.before.bytes), m.after, maxBytes) || !s.appendRun(&p, m.keyRun, m, m.after) {
+		if !s.admitRun(&p, int(m.after.bytes-m.before.bytes), m.after, maxBytes) || !s.appendRun(&p, m.keyRun, &m.encoded, m.maxEncoding(), m.after) {
 			break
 		}
 	}
@@ -352,7 +372,7 @@ func (s *Subscription) scannedPiece(b []byte, mark uint64, maxBytes int) (Piece,
 			break
 		}
 		var records wire.Records
-		if err == nil && info.HasMetadata {
+		if err == nil && (info.HasMetadata || s.opts.Keys.IsZero()) {
 			records, err = wire.FrameRecords(b[p.size : p.size+info.Size])
 		}
 		if err != nil {
@@ -371,19 +391,23 @@ func (s *Subscription) scannedPiece(b []byte, mark uint64, maxBytes int) (Piece,
 func (s *Subscription) appendMatches(p *Piece, base uint64, records wire.Records, maxBytes int) bool {
 	var run keyRun
 	entries := 1
+	if s.opts.Keys.IsZero() {
+		run = keyRun{base: base, micros: s.storedTime(base), records: records}
+		size := wire.OffsetFrameOverhead + records.Size()
+		after := s.keys.pending.at.plus(entries, size)
+		return run.end() <= p.Next || s.admitRun(p, size, after, maxBytes) && s.appendRun(p, &run, nil, 0, after)
+	}
 	for r := range records.KeyRuns() {
 		if base+uint64(r.First+r.Count) <= p.Next || !s.opts.Keys.Match(r.Key, true) {
 			continue
 		}
-		if run.micros == 0 && len(s.unsent) > 0 {
-			run.micros = s.times.At(base)
-		} else if run.micros == 0 {
-			run.micros = s.shard.tail.timeAt(s.cursor.chunk, base)
+		if run.micros == 0 {
+			run.micros = s.storedTime(base)
 		}
 		run.base = base + uint64(r.First)
 		run.records = wire.Records{Count: r.Count, Bytes: r.Bytes, Meta: run.records.Meta[:0].Append(r.Count, r.Attributes)}
 		after := s.keys.pending.at.plus(entries, lagBytes(r))
-		if entries = 0; !s.admitRun(p, lagBytes(r), after, maxBytes) || !s.appendRun(p, &run, nil, after) {
+		if entries = 0; !s.admitRun(p, lagBytes(r), after, maxBytes) || !s.appendRun(p, &run, nil, 0, after) {
 			return false
 		}
 	}
@@ -397,8 +421,13 @@ func (s *Subscription) advanceFiltered(p *Piece) {
 	k.written = k.pending
 	s.entries.Store(k.written.at.entries)
 	s.bytes.Store(k.written.at.bytes)
-	p.fromRing = k.inFeed
+	if p.fromRing = k.inFeed; p.endsRound {
+		s.rounds.endRound()
+	}
 }
+
+// unwritten reports whether the last piece may be partly written, so that the next one must repeat it.
+func (k *keyCursor) unwritten() bool { return k.pending.recordsEnd != k.written.recordsEnd }
 
 // changed implements Subscription.Changed, apart from the reasons to end.
 func (k *keyCursor) changed() bool {

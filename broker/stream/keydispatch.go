@@ -235,6 +235,18 @@ func (d *dispatcher) leave(f *keyFeed, passed uint64) {
 	d.mu.Lock()
 	defer d.unlock()
 	f.pass(passed, math.MaxUint64)
+	d.unsubscribe(f)
+}
+
+// remove undoes join for the only user of a feed, which may still be reading the matches.
+func (d *dispatcher) remove(f *keyFeed) {
+	d.mu.Lock()
+	defer d.unlock()
+	f.trim(0, math.MaxUint64)
+	d.unsubscribe(f)
+}
+
+func (d *dispatcher) unsubscribe(f *keyFeed) {
 	d.subscriptions--
 	if f.subscriptions--; f.subscriptions > 0 {
 		return

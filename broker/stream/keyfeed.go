@@ -60,6 +60,14 @@ func (m *match) cost() int64 {
 	return matchBytes
 }
 
+// maxEncoding returns the size of the largest encoding that subscriptions share.
+func (m *match) maxEncoding() int {
+	if !m.shared {
+		return 0
+	}
+	return 2 * int(m.cost())
+}
+
 // feedID identifies a feed. Subscriptions with the same filter and shape share one.
 type feedID struct {
 	keys  wire.KeyFilter

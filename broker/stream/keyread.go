@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
@@ -24,6 +25,10 @@ func keyQuery(keys wire.KeyFilter) *seglog.KeyQuery {
 		}
 	}
 	return q
+}
+
+func exactKeyQuery(key []byte) *seglog.KeyQuery {
+	return &seglog.KeyQuery{Keys: [][]byte{key}, Match: func(other []byte) bool { return bytes.Equal(other, key) }}
 }
 
 // MatchingHistory is a History whose source can apply a key filter.

@@ -1,5 +1,7 @@
 package stream
 
+import "felix.dev/felix/broker/seglog"
+
 // OnFull is the policy for a subscription that reaches its lag limit.
 type OnFull uint8
 
@@ -119,6 +121,10 @@ func (s *Subscription) withinLimit(entries, bytes int) bool {
 // dropBacklog drops the undelivered records below the committed mark, and ends the subscription if its client supports
 // lag notices. It is called when the lag limit is exceeded or a memory shard has evicted the next record.
 func (s *Subscription) dropBacklog() {
+	if s.rounds != nil {
+		s.finish(EndTooOld, &seglog.TooOldError{Requested: s.next.Load(), Oldest: s.shard.Oldest()})
+		return
+	}
 	mark := s.readLimit()
 	_, missed := s.backlog(mark)
 	s.droppedRecords.Add(missed)

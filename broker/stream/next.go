@@ -221,6 +221,9 @@ func (s *Subscription) Changed() bool {
 	if _, due := s.SealNotice(); due {
 		return true
 	}
+	if r := s.rounds; r != nil {
+		return r.pacer.version.Load() != r.seen || s.stopReason.Load() != 0
+	}
 	if s.keys != nil {
 		return s.keys.changed() || s.stopReason.Load() != 0 || s.blockTimedOut.Load()
 	}

@@ -13,6 +13,7 @@ type Piece struct {
 
 	size         int // size of the frames as stored, which can differ from len(Bytes)
 	entries      int
+	endsRound    bool   // whether the piece ends with the position notice of a round
 	fromRing     bool   // whether the frames were read from the tail ring
 	sharesSource bool   // whether Bytes is part of a chunk or a history page, not a copy
 	block        *block // the shared encodings that contain Bytes, or nil

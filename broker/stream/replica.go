@@ -150,6 +150,7 @@ func (s *Shard) Restore(st ReplicaState) error {
 	r.next = st.Next
 	s.replaceState(st.Tables)
 	s.mark.Store(st.Next)
+	s.restartViews()
 	s.announceJump()
 	if st.Sealed {
 		s.Seal()

@@ -23,6 +23,7 @@ func (s *Shard) FeedSeal(m wire.ShardSealed) {
 // announceSeal wakes all subscriptions. It also makes the next commit wake the filtered ones, because the records before
 // the seal may not have been dispatched yet.
 func (s *Shard) announceSeal() {
+	s.views.seals.Add(1)
 	d := &s.keys
 	var due []Waker
 	d.mu.Lock()

@@ -10,7 +10,7 @@ import (
 // that have equal shapes share each encoding.
 type Shape interface {
 	// Append appends the encoding of f to dst. The encoding may be empty, and must depend only on the shape and f.
-	// A frame without records reports that a filtered subscription has reached f.Base.
+	// A frame without records reports that a filtered subscription has reached f.Base, or ends a round.
 	// Append must not block or retain its arguments. An error ends the subscription with EndFailed.
 	Append(dst []byte, f *Frame) ([]byte, error)
 }
@@ -127,6 +127,14 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 	return p, true
 }
 
+// storedTime returns the append time of the frame at base, which is in the current page or chunk.
+func (s *Subscription) storedTime(base uint64) int64 {
+	if len(s.unsent) > 0 {
+		return s.times.At(base)
+	}
+	return s.shard.tail.timeAt(s.cursor.chunk, base)
+}
+
 // encode returns the encoding of a span of the stored frame at base. The caller holds the cache's lock.
 func (s *Subscription) encode(stored []byte, base uint64, key span, previous encoding) (encoding, error) {
 	c := s.encodings
@@ -138,11 +146,7 @@ func (s *Subscription) encode(stored []byte, base uint64, key span, previous enc
 		return encoding{}, err
 	}
 	f := Frame{Base: key.from, Skipped: key.skipped, Records: records.Slice(uint32(key.from-base), uint32(key.to-base))}
-	if len(s.unsent) > 0 {
-		f.TimeMicros = s.times.At(base)
-	} else {
-		f.TimeMicros = s.shard.tail.timeAt(s.cursor.chunk, base)
-	}
+	f.TimeMicros = s.storedTime(base)
 	if shape, ok := c.shape.(expandingShape); ok {
 		f.Records = f.Records.Slice(0, recordsThatFit(shape, &f, max(len(stored), largeFrameBytes)))
 	}

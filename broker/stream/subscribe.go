@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 )
@@ -22,6 +23,11 @@ type SubscribeOptions struct {
 	Shape Shape
 	// Keys selects the records to deliver. A filtered subscription always ends at its lag limit, as if Lagged were set.
 	Keys wire.KeyFilter
+	// LatestPerKey delivers rounds. A round has the last record of each key between the cursor and a fixed offset, the
+	// records without a key, and then a frame without records. There is no lag limit. It implies Offsets, Skips and Lagged.
+	LatestPerKey bool
+	// Interval, if positive, limits the rounds to one in each such period.
+	Interval time.Duration
 	// Compressed is set if the client reads compressed event frames.
 	Compressed bool
 	// Deleted is set if the client supports the stream_deleted notice.
@@ -47,8 +53,8 @@ type SubscribeOptions struct {
 // Subscribe registers a subscription that delivers every record from o.Start on. It fails if the shard is closed or is
 // not the leader, or if the start offset is outside the log or known to be corrupt.
 func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
-	if !o.Keys.IsZero() {
-		o.Offsets, o.Lagged = true, true
+	if !o.Keys.IsZero() || o.LatestPerKey {
+		o.Offsets, o.Lagged, o.Skips = true, true, o.Skips || o.LatestPerKey
 	}
 	sub := &Subscription{shard: s, opts: o, createdAt: s.cfg.Now()}
 	if from := o.Start.Offset; o.Start.Kind == wire.StartOffset {
@@ -103,6 +109,10 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 		o.Following.subscriptions.Add(1)
 	}
 	sub.initReadContext()
+	if o.LatestPerKey {
+		sub.joinRounds()
+		return sub, nil
+	}
 	if !o.Keys.IsZero() {
 		if at := sub.joinFeed(); start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {
 			sub.armLagLimit(at)

@@ -41,8 +41,9 @@ type Subscription struct {
 	startOffset uint64
 	liveOffset  uint64
 	createdAt   time.Time
-	keys        *keyCursor // nil unless the subscription has a key filter
-	fresh       bool       // whether the subscriber had read nothing before this subscription
+	keys        *keyCursor   // nil unless the subscription has a key filter or rounds
+	rounds      *roundCursor // nil unless SubscribeOptions.LatestPerKey is set
+	fresh       bool         // whether the subscriber had read nothing before this subscription
 
 	next             atomic.Uint64 // first offset not yet sent; advances only after a write
 	entries          atomic.Uint64 // entries and bytes form the cursor's position; valid if hasPosition is set

@@ -26,6 +26,7 @@ var extensions = [...]struct {
 	{FeatureHiHorizon, "horizon"},
 	{FeatureHiKafkaRouting, "kafka_routing"},
 	{FeatureHiKeyFilter, "key_filter"},
+	{FeatureHiLatestPerKey, "latest_per_key"},
 	{FeatureHiMessageIDs, "message_ids"},
 	{FeatureHiMultiplex, "multiplex"},
 	{FeatureHiProxy, "proxy"},

@@ -1,7 +1,15 @@
 package wire
 
+import "time"
+
 // FeatureHiZone enables Subscribe.Zone, Subscribe.Spread and Subscribe.Follower. It is an extension to the base protocol.
 const FeatureHiZone FeaturesHi = 0x0040_0000
+
+// FeatureHiLatestPerKey enables Subscribe.LatestPerKey and Subscribe.IntervalMillis. It is an extension to the base protocol.
+const FeatureHiLatestPerKey FeaturesHi = 0x2000_0000
+
+// MaxRoundInterval is the longest time between the rounds of a subscription with Subscribe.LatestPerKey.
+const MaxRoundInterval = time.Hour
 
 // Subscribe requests the events of one shard.
 type Subscribe struct {
@@ -25,6 +33,11 @@ type Subscribe struct {
 	// Last, if not 0, replaces Start with the position of the last Last records that match. It requires
 	// FeatureHiKeyFilter.
 	Last uint32 `json:"last,omitempty"`
+	// LatestPerKey requests rounds. A round has each key's last record up to a fixed offset, and ends with an event frame
+	// without records. No other such frame is sent. It requires FeatureHiLatestPerKey.
+	LatestPerKey bool `json:"latest_per_key,omitempty"`
+	// IntervalMillis, if not 0, limits the rounds to one in each such period. It requires LatestPerKey.
+	IntervalMillis uint32 `json:"interval_ms,omitempty"`
 	// Seals requests ShardSealed notices. A broker that has no epochs ignores it.
 	Seals bool `json:"seals,omitempty"`
 	// Horizon is the last Subscribed.Horizon of a subscriber that resumes at an offset. It requires FeatureHiHorizon.

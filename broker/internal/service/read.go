@@ -12,7 +12,7 @@ import (
 
 var (
 	_ = handle(TypedHandler[*wire.StreamRead]{
-		Features: wire.FeatureStreamRead, FeaturesHi: wire.FeatureHiRecordMetadata | wire.FeatureHiKeyFilter | wire.FeatureHiHorizon,
+		Features: wire.FeatureStreamRead, FeaturesHi: wire.FeatureHiRecordMetadata | wire.FeatureHiKeyFilter | wire.FeatureHiHorizon | wire.FeatureHiLatestPerKey,
 		Action: auth.StreamRead, responseBytes: wire.MaxReadBytes, Serve: streamRead,
 	})
 	_ = handle(TypedHandler[*wire.OffsetForTime]{

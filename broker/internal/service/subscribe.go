@@ -196,6 +196,9 @@ func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (
 	if e := checkSelection(&a.target, a.keys, o.Start.Last()); e != nil {
 		return nil, e
 	}
+	if e := checkRounds(&a.target, &o); e != nil {
+		return nil, e
+	}
 	o.ID, o.Conn = cmp.Or(o.ID, a.conn.svc.subscriptionIDs.Add(1)), a.conn.Remote
 	o.Principal = principalLabel(a.principal.Tenant, a.principal.Subject)
 	if a.target.Cache {

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -34,6 +35,28 @@ func checkSelection(target *wire.Target, keys wire.KeyFilter, last uint64) *stre
 		return e
 	}
 	return nil
+}
+
+// checkRounds validates the options of a subscription to the latest record of each key.
+func checkRounds(target *wire.Target, o *stream.SubscribeOptions) *stream.Error {
+	var problem string
+	switch {
+	case !o.LatestPerKey && o.Interval == 0:
+		return nil
+	case !o.LatestPerKey:
+		problem = "an interval requires latest_per_key"
+	case target.Cache:
+		problem = "latest_per_key applies only to streams; watch a cache with its snapshot instead"
+	case o.Interval < 0 || o.Interval > wire.MaxRoundInterval:
+		problem = fmt.Sprintf("the interval %v is not between 0 and %v", o.Interval, wire.MaxRoundInterval)
+	case !o.Offsets:
+		problem = "latest_per_key requires a client that supports event offsets"
+	default:
+		return nil
+	}
+	e := Errorf(wire.CodeInvalidRequest, "%s", problem)
+	e.Retry = wire.RetryFatal
+	return e
 }
 
 // subscribeAt subscribes to a local shard or fed shard, after it has resolved a start position that the shard cannot.

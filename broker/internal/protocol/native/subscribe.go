@@ -2,6 +2,7 @@ package native
 
 import (
 	"errors"
+	"time"
 
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/internal/service"
@@ -137,7 +138,7 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 	if m.QueueCapacity != nil {
 		o.QueueEntries = int(min(max(*m.QueueCapacity, 1), maxQueueCapacity))
 	}
-	o.Start = m.Position()
+	o.Start, o.LatestPerKey, o.Interval = m.Position(), m.LatestPerKey, time.Duration(m.IntervalMillis)*time.Millisecond
 	return o
 }
 

@@ -1,0 +1,213 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// fillRetryDelay is how long subscriptions read the shard themselves after a fill has failed.
+	fillRetryDelay = time.Second
+	// mergeEntries limits the entries that a fill adds while it holds the view's lock.
+	mergeEntries = 1024
+	// maxSearchedKeys is the largest number of exact keys for which a fill searches backwards instead of scanning.
+	maxSearchedKeys = 8
+)
+
+// LatestHistory is a History whose source can omit superseded records.
+type LatestHistory interface {
+	// ReadLatest passes the records of one complete round from start on to add, in offset order. It stops at an error of
+	// add. It returns errors.ErrUnsupported, before any record, if the source is too old.
+	ReadLatest(ctx context.Context, start wire.Start, keys wire.KeyFilter, add func(*Frame) error) error
+}
+
+// fillState describes the work that extends a view to lower offsets. view.mu guards it.
+type fillState struct {
+	running   *fill // nil if there is none
+	bytes     int64 // the memory of the running fill
+	notBefore time.Time
+
+	// A fill verifies only that it has missed no tombstone at or above its horizon. A subscriber that needs earlier ones can
+	// rely on the view only if the shard has accepted its own horizon since.
+	completed uint64
+	horizon   uint64 // the highest of any completed fill
+}
+
+// fill is one scan of the offsets [from, to).
+type fill struct {
+	collector
+	view     *view
+	from, to uint64
+	horizon  uint64
+	minEnd   uint64
+	oldest   uint64 // the shard has no record below it
+}
+
+var errFillAbandoned = errors.New("stream: the view no longer needs the records")
+
+// abandonFill makes a running fill discard its records. The caller holds mu.
+func (v *view) abandonFill() {
+	if v.fill.running != nil {
+		v.fill.running, v.fill.bytes = nil, 0
+		v.shard.views.run(v.wakeWaiting)
+	}
+}
+
+// requestFill reports whether a subscription that starts below coveredFrom should wait for a fill. It starts one if
+// necessary. The caller holds mu.
+func (v *view) requestFill(from, horizon uint64) bool {
+	if v.fill.running != nil {
+		return true
+	}
+	if v.closed() || time.Now().Before(v.fill.notBefore) {
+		return false
+	}
+	f := &fill{view: v, from: from, to: v.coveredFrom, horizon: horizon}
+	v.fill.running = f
+	v.shard.views.fills.Add(1)
+	v.shard.views.run(f.run)
+	return true
+}
+
+func (f *fill) run() {
+	err := f.read()
+	// Compaction may have removed a record before the fill read it. Its successor is below the mark.
+	f.minEnd = max(f.minEnd, f.view.shard.Mark())
+	for entries, done := f.sorted(), false; err == nil && !done; {
+		rest := entries[:max(len(entries)-mergeEntries, 0)]
+		err = f.merge(entries[len(rest):], len(rest) == 0)
+		entries, done = rest, len(rest) == 0
+	}
+	v := f.view
+	v.mu.Lock()
+	if v.fill.running == f {
+		if v.fill.running, v.fill.bytes = nil, 0; err != nil {
+			v.fill.notBefore = time.Now().Add(fillRetryDelay)
+		}
+	}
+	v.unlock()
+	v.wakeWaiting()
+}
+
+func (f *fill) read() error {
+	v := f.view
+	history, _ := v.shard.store.history()
+	if source, ok := history.(LatestHistory); ok {
+		start := wire.Start{Kind: wire.StartOffset, Offset: f.from, Horizon: wire.HorizonAt(f.horizon)}
+		if err := source.ReadLatest(v.ctx, start, v.keys, f.addFrame); !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	if keys := exactKeys(v.keys); len(keys) > 0 && history != nil && !v.shard.store.isRemote() {
+		return f.search(keys)
+	}
+	for next := f.from; next < f.to; {
+		var err error
+		if next, err = v.readShard(&f.collector, next, f.to, wire.HorizonAt(f.horizon)); err != nil {
+			lost, ok := errors.AsType[*CursorError](err)
+			if !ok || lost.Reason != TooOld || lost.Available <= f.from {
+				return err
+			}
+			next = min(lost.Available, f.to) // retention has overtaken the scan
+			f.collector, f.from, f.oldest = collector{}, next, lost.Available
+		}
+		if err := f.charge(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addFrame collects records from a LatestHistory.
+func (f *fill) addFrame(frame *Frame) error {
+	before := f.bytes
+	for r := range frame.All() {
+		if f.minEnd = r.Offset + 1; r.Offset < f.to {
+			f.add(&r)
+		}
+	}
+	if f.bytes/readPageBytes == before/readPageBytes {
+		return nil
+	}
+	return f.charge()
+}
+
+// exactKeys returns the keys of a filter that has only a few exact keys, and otherwise nil.
+func exactKeys(filter wire.KeyFilter) (keys [][]byte) {
+	for t := range filter.Terms() {
+		if t.Prefix || len(keys) == maxSearchedKeys {
+			return nil
+		}
+		keys = append(keys, []byte(t.Text))
+	}
+	return keys
+}
+
+// search finds the last record of each key from the end of the range.
+func (f *fill) search(keys [][]byte) error {
+	s, ctx := f.view.shard, f.view.readContext()
+	if err := s.checkCleaned(f.from); err != nil {
+		return err
+	}
+	for _, key := range keys {
+		offset, found, err := s.searchLastMatches(ctx, exactKeyQuery(key), 1, f.from, f.to)
+		if err != nil {
+			return err
+		}
+		if found == 0 {
+			continue
+		}
+		records, _, err := s.read(ctx, ReadOptions{From: offset, End: offset + 1}, s.Mark())
+		if err != nil {
+			return err
+		}
+		for i := range records { // none if compaction has removed the record, which a later one then supersedes
+			f.add(&records[i])
+		}
+	}
+	if err := s.checkHorizon(wire.HorizonAt(f.horizon), f.from); err != nil {
+		return err
+	}
+	f.oldest = s.oldestReadable() // the search skips what retention removes
+	f.from = min(max(f.from, f.oldest), f.to)
+	f.entries = slices.DeleteFunc(f.entries, func(e *entry) bool { return e.offset < f.from })
+	return nil
+}
+
+// charge counts the collected records as the view's memory, which can make the view abandon the fill.
+func (f *fill) charge() error {
+	v := f.view
+	v.mu.Lock()
+	defer v.unlock()
+	if v.fill.running != f {
+		return errFillAbandoned
+	}
+	v.fill.bytes = f.bytes
+	return nil
+}
+
+// merge adds the highest entries that are not in the view yet. Each call leaves the view's invariant intact.
+func (f *fill) merge(entries []*entry, last bool) error {
+	v := f.view
+	v.mu.Lock()
+	defer v.unlock()
+	if v.fill.running != f || v.coveredFrom != f.to {
+		return errFillAbandoned
+	}
+	for _, e := range entries {
+		if f.bytes -= e.cost(); !e.keyed || v.byKey[e.key] == nil {
+			v.insert(e)
+		}
+	}
+	if f.to = f.from; !last {
+		f.to = entries[0].offset
+	}
+	v.coveredFrom, v.minEnd, v.fill.bytes = f.to, max(v.minEnd, f.minEnd), max(f.bytes, 0)
+	v.oldest = max(v.oldest, f.oldest)
+	v.fill.completed, v.fill.horizon = v.fill.completed+1, max(v.fill.horizon, f.horizon)
+	return nil
+}

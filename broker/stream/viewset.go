@@ -1,0 +1,156 @@
+package stream
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// unusedViewLifetime is how long a view without subscriptions stays, so that the next subscriber needs no scan.
+const unusedViewLifetime = time.Minute
+
+// viewSet owns a shard's views and their goroutines.
+type viewSet struct {
+	fills, misses atomic.Uint64 // see ShardInfo
+	seals         atomic.Uint64 // increases when the subscriptions may have a new seal notice
+
+	mu     sync.Mutex
+	views  map[feedID]*view
+	closed bool
+
+	tasksMu sync.Mutex // orders tasks.Go before tasks.Wait; a commit can wait for it
+	stopped bool
+	tasks   sync.WaitGroup
+}
+
+// run calls task on another goroutine, unless the set is closed.
+func (set *viewSet) run(task func()) {
+	set.tasksMu.Lock()
+	defer set.tasksMu.Unlock()
+	if !set.stopped {
+		set.tasks.Go(task)
+	}
+}
+
+// joinView adds a subscription to the view with the given ID, and creates that view if necessary.
+func (s *Shard) joinView(id feedID) *view {
+	set := &s.views
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	v := set.views[id]
+	if v == nil {
+		v = &view{feedID: id, shard: s, pacers: map[time.Duration]*pacer{}}
+		v.ctx, v.cancel = context.WithCancel(context.Background())
+		if v.restart(s.Mark()); set.views == nil {
+			set.views = map[feedID]*view{}
+		}
+		set.views[id] = v
+		if s.tail.budget.TrackView(v); set.closed {
+			v.close()
+		}
+	}
+	if v.subscriptions++; v.subscriptions == 1 {
+		if v.expiry != nil {
+			v.expiry.Stop()
+			v.expiry = nil
+		}
+		v.watchShard()
+	}
+	return v
+}
+
+// leave undoes joinView.
+func (v *view) leave() {
+	set := &v.shard.views
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if v.subscriptions--; v.subscriptions > 0 {
+		return
+	}
+	v.unwatchShard()
+	if v.shard.isClosing() || set.closed {
+		set.remove(v)
+		return
+	}
+	var expiry *time.Timer
+	expiry = time.AfterFunc(unusedViewLifetime, func() {
+		set.mu.Lock()
+		defer set.mu.Unlock()
+		if v.expiry == expiry {
+			set.remove(v)
+		}
+	})
+	v.expiry = expiry
+}
+
+func (s *Shard) isClosing() bool {
+	select {
+	case <-s.closing:
+		return true
+	default:
+		return false
+	}
+}
+
+// remove frees a view without subscriptions. The caller holds mu.
+func (set *viewSet) remove(v *view) {
+	if v.expiry != nil {
+		v.expiry.Stop()
+		v.expiry = nil
+	}
+	delete(set.views, v.feedID)
+	v.close()
+}
+
+// close makes the view cover nothing, permanently.
+func (v *view) close() {
+	v.cancel()
+	v.shard.tail.budget.UntrackView(v)
+	v.mu.Lock()
+	v.restart(math.MaxUint64)
+	v.end = 0
+	v.unlock()
+}
+
+// removeUnused frees the views without subscriptions.
+func (set *viewSet) removeUnused() {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	for _, v := range set.views {
+		if v.subscriptions == 0 {
+			set.remove(v)
+		}
+	}
+}
+
+// close closes all views, and waits for their goroutines.
+func (set *viewSet) close() {
+	set.removeUnused()
+	set.mu.Lock()
+	set.closed = true
+	for _, v := range set.views {
+		v.close()
+	}
+	set.mu.Unlock()
+	set.tasksMu.Lock()
+	set.stopped = true
+	set.tasksMu.Unlock()
+	set.tasks.Wait()
+}
+
+// restartViews empties the views, because the shard may now have other records at the same offsets.
+func (s *Shard) restartViews() {
+	set := &s.views
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	for _, v := range set.views {
+		v.mu.Lock()
+		if !v.closed() {
+			v.restart(s.Mark())
+		}
+		v.unlock()
+		v.Wake()
+	}
+}
