@@ -139,11 +139,13 @@ func (b *Broker) readiness(context.Context) []admin.Check {
 
 func (b *Broker) metricsState() metrics.State {
 	server, egress, clock := b.server.Stats(), b.engine.Stats(), b.clock.Reading()
+	views := b.memory.Views()
 	st := metrics.State{
 		Ready: b.ready(), Connections: server.Connections, StreamsOpen: server.Streams, IngressBytes: server.IngressBytes,
 		Egress: metrics.EgressTotals{
 			Bytes: egress.Bytes, Records: egress.Records, Writes: egress.Writes, Wakeups: egress.Wakeups,
 		},
+		Views:             metrics.ViewState{Bytes: views.Bytes.Load(), Fills: views.Fills.Load(), Misses: views.Misses.Load()},
 		CertificateExpiry: b.certificateExpiry(),
 		ClockOffset:       clock.Host.Sub(clock.Time), ClockProblem: string(clock.Problem), ClockDowntime: clock.Gap,
 	}

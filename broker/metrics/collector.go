@@ -41,6 +41,9 @@ var (
 	sentRecordsDesc = newDesc("felix_egress_records_total", "Records sent to clients of any protocol, counted once per recipient.")
 	writesDesc      = newDesc("felix_egress_writes_total", "Writes of records to clients. Bytes per write measures batching.")
 	wakeupsDesc     = newDesc("felix_egress_wakeups_total", "Wake-ups of idle subscription feeders after their shard advanced.")
+	viewBytesDesc   = newDesc("felix_view_bytes", "Memory of the views that serve subscriptions to the latest record of each key.")
+	viewFillsDesc   = newDesc("felix_view_fills_total", "Scans that loaded a view for all of its subscriptions.")
+	viewMissesDesc  = newDesc("felix_view_misses_total", "Rounds that read the log because their view lacked records. They can include superseded records.")
 	expiryDesc      = newDesc("felix_certificate_expiry_timestamp_seconds", "Expiry time of the client-facing certificate, in seconds since the Unix epoch.")
 	clockOffsetDesc = newDesc("felix_clock_offset_seconds", "Host's clock minus the time that the broker uses. 0 while the broker follows that clock.")
 	clockDesc       = newDesc("felix_clock_problem", "1 if the broker's clock has this problem: skewed, jumped or disputed.", "problem")
@@ -93,6 +96,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 		readyDesc, connectionsDesc, streamsOpenDesc, ingressDesc, tailDesc, streamsDesc, subsDesc, followerDesc,
 		sentDesc, sentRecordsDesc, writesDesc, wakeupsDesc, expiryDesc, clockOffsetDesc, downtimeDesc, clockDesc, problemsDesc,
 		subLagDesc, streamSubsDesc, lagSumDesc, lagMaxDesc, recordsDesc, keylessDesc, droppedDesc, logBytesDesc, expandedDesc, uncompactedDesc,
+		viewBytesDesc, viewFillsDesc, viewMissesDesc,
 		walBytesDesc, walCommitsDesc, walAppendsDesc, walPoisonedDesc,
 	} {
 		ch <- d
@@ -136,6 +140,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	counter(sentRecordsDesc, st.Egress.Records)
 	counter(writesDesc, st.Egress.Writes)
 	counter(wakeupsDesc, st.Egress.Wakeups)
+	gauge(viewBytesDesc, float64(st.Views.Bytes))
+	counter(viewFillsDesc, st.Views.Fills)
+	counter(viewMissesDesc, st.Views.Misses)
 	if !st.CertificateExpiry.IsZero() {
 		gauge(expiryDesc, float64(st.CertificateExpiry.Unix()))
 	}

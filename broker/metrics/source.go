@@ -20,6 +20,7 @@ type State struct {
 	StreamsOpen       int   // number of open QUIC streams, in either direction
 	IngressBytes      int64 // bytes of admitted publishes that are still in flight
 	Egress            EgressTotals
+	Views             ViewState
 	WAL               WALState
 	CertificateExpiry time.Time // expiry of the client-facing certificate, or zero if unknown
 
@@ -31,6 +32,12 @@ type State struct {
 
 // EgressTotals are the egress engine's counters since the broker started.
 type EgressTotals struct{ Bytes, Records, Writes, Wakeups uint64 }
+
+// ViewState describes the views that serve subscriptions to the latest record of each key.
+type ViewState struct {
+	Bytes         int64
+	Fills, Misses uint64
+}
 
 // WALState is the state of the write-ahead log. Its counters restart at zero when the broker starts.
 type WALState struct {

@@ -74,6 +74,13 @@ type MatchingPreparer interface {
 	PrepareMatching(ctx context.Context, start wire.Start, keys wire.KeyFilter) (Prepared, error)
 }
 
+// LatestPreparer is a Preparer whose source can omit superseded records.
+type LatestPreparer interface {
+	// PrepareLatest is like PrepareMatching for a subscription with LatestPerKey, which reads no history of its own. The
+	// filter may be zero.
+	PrepareLatest(ctx context.Context, start wire.Start, keys wire.KeyFilter) (Prepared, error)
+}
+
 // FieldChecker is a Place whose source may deliver records without their nulls and producer times.
 type FieldChecker interface {
 	// CheckFields returns an *Error if any record that the local shard has returned so far may lack those fields.

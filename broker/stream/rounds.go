@@ -151,7 +151,7 @@ func (s *Subscription) selectSource() roundSource {
 	}
 	if source == fromShard && !r.scanning {
 		if r.scanning = true; next < r.minEnd {
-			s.shard.views.misses.Add(1)
+			s.tail().budget.Views().Misses.Add(1)
 		}
 	}
 	return source

@@ -204,7 +204,7 @@ func TestTableEqualsTheShardAfterEveryRound(t *testing.T) {
 					c.Close()
 				}
 				time.Sleep(unusedViewLifetime + time.Second)
-				if got := m.budget.ViewBytes() + m.Shard.keys.size.Load(); got != 0 || len(m.views.views) != 0 {
+				if got := m.budget.Views().Bytes.Load() + m.Shard.keys.size.Load(); got != 0 || len(m.views.views) != 0 {
 					t.Errorf("without subscriptions: got %d bytes in %d views, want none", got, len(m.views.views))
 				}
 			})
@@ -225,8 +225,8 @@ func TestNewSubscribersShareOneScanAndReceiveEachKeyOnce(t *testing.T) {
 			}
 			c.Close()
 		}
-		if i := m.Info(); i.ViewFills != 1 || i.ViewMisses != 0 {
-			t.Errorf("scans: got %d shared and %d private, want 1 and 0", i.ViewFills, i.ViewMisses)
+		if i := m.budget.Views(); i.Fills.Load() != 1 || i.Misses.Load() != 0 {
+			t.Errorf("scans: got %d shared and %d private, want 1 and 0", i.Fills.Load(), i.Misses.Load())
 		}
 	})
 }
@@ -278,12 +278,12 @@ func TestViewsStayWithinTheirLimitAndMissNoKey(t *testing.T) {
 		for range 5 {
 			stalled.read(1, 1)
 			m.publishEach(5000)
-			if c.drain(); m.budget.ViewBytes() > budget/4 {
-				t.Fatalf("memory of views: got %d, want at most %d", m.budget.ViewBytes(), budget/4)
+			if c.drain(); m.budget.Views().Bytes.Load() > budget/4 {
+				t.Fatalf("memory of views: got %d, want at most %d", m.budget.Views().Bytes.Load(), budget/4)
 			}
 		}
 		stalled.drain()
-		if stalled.check(m.Mark()); m.Info().ViewMisses == 0 {
+		if stalled.check(m.Mark()); m.budget.Views().Misses.Load() == 0 {
 			t.Error("private scans: got 0, want some")
 		}
 	})

@@ -143,16 +143,13 @@ type ShardInfo struct {
 	Dropped             uint64 // records dropped for subscriptions since the shard was opened
 	Err                 error  // set if the log is poisoned
 	KeyIndexBytes       int64
-	ViewFills           uint64 // scans that loaded the latest records for all subscriptions with LatestPerKey
-	ViewMisses          uint64 // rounds that read the shard themselves, and so may have sent superseded records
-	TailRecordBytes     int64  // TailBytes without free space and the encodings cached for subscribers
+	TailRecordBytes     int64 // TailBytes without free space and the encodings cached for subscribers
 }
 
 // Info returns a summary of the shard.
 func (s *Shard) Info() ShardInfo {
 	i := ShardInfo{Oldest: s.Oldest(), Mark: s.Mark(), TailBytes: s.RingBytes(), Blocked: s.blockedPublishes.Load(), Dropped: s.droppedRecords.Load()}
 	i.Keyless, i.TailRecordBytes = s.keylessRecords.Load(), s.tail.filledBytes()
-	i.ViewFills, i.ViewMisses = s.views.fills.Load(), s.views.misses.Load()
 	stats := s.store.logStats()
 	i.LogBytes, i.KeyIndexBytes = stats.Bytes, stats.KeyIndexBytes
 	s.subs.mu.Lock()

@@ -68,7 +68,7 @@ func (v *view) requestFill(from, horizon uint64) bool {
 	}
 	f := &fill{view: v, from: from, to: v.coveredFrom, horizon: horizon}
 	v.fill.running = f
-	v.shard.views.fills.Add(1)
+	v.shard.tail.budget.Views().Fills.Add(1)
 	v.shard.views.run(f.run)
 	return true
 }

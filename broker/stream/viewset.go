@@ -13,8 +13,7 @@ const unusedViewLifetime = time.Minute
 
 // viewSet owns a shard's views and their goroutines.
 type viewSet struct {
-	fills, misses atomic.Uint64 // see ShardInfo
-	seals         atomic.Uint64 // increases when the subscriptions may have a new seal notice
+	seals atomic.Uint64 // increases when the subscriptions may have a new seal notice
 
 	mu     sync.Mutex
 	views  map[feedID]*view
@@ -23,6 +22,13 @@ type viewSet struct {
 	tasksMu sync.Mutex // orders tasks.Go before tasks.Wait; a commit can wait for it
 	stopped bool
 	tasks   sync.WaitGroup
+}
+
+// HasViews reports whether the shard has or recently had a subscription with SubscribeOptions.LatestPerKey.
+func (s *Shard) HasViews() bool {
+	s.views.mu.Lock()
+	defer s.views.mu.Unlock()
+	return len(s.views.views) > 0
 }
 
 // run calls task on another goroutine, unless the set is closed.

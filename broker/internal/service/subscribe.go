@@ -259,7 +259,9 @@ func (c *Conn) prepareStart(place stream.Place, o *stream.SubscribeOptions) erro
 	defer cancel()
 	var at stream.Prepared
 	var err error
-	if source, ok := place.(stream.MatchingPreparer); ok && !o.Keys.IsZero() {
+	if source, ok := place.(stream.LatestPreparer); ok && o.LatestPerKey {
+		at, err = source.PrepareLatest(ctx, o.Start, o.Keys)
+	} else if source, ok := place.(stream.MatchingPreparer); ok && !o.Keys.IsZero() {
 		at, err = source.PrepareMatching(ctx, o.Start, o.Keys)
 	} else {
 		at, err = p.Prepare(ctx, o.Start)

@@ -38,7 +38,7 @@ func (n *Newest) Admit(l *Layout, shard uint32, offset uint64, r *wire.Attribute
 	switch {
 	case seen && old.shard == shard:
 		rank = max(rank, old.rank)
-	case seen && l.NeedsRanks() && (rank < old.rank || rank == old.rank && shard < old.shard):
+	case seen && (rank < old.rank || rank == old.rank && shard < old.shard):
 		return false
 	case n.keys == nil:
 		n.keys = map[[2]uint64]newestRecord{}

@@ -22,7 +22,7 @@ type Budget struct {
 	pressure   pressure
 	tiers      [numTiers]cacheSet
 	views      cacheSet
-	viewBytes  atomic.Int64
+	viewTotals ViewTotals
 }
 
 // New returns a budget of limit bytes. Refusals are logged to log, which should limit their rate and may be nil.

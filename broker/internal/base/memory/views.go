@@ -1,5 +1,7 @@
 package memory
 
+import "sync/atomic"
+
 // Views use at most maxViewBytes and 1/viewDivisor of the budget. They shrink by 1/viewHeadroom of that limit at once.
 const maxViewBytes, viewDivisor, viewHeadroom = 128 << 20, 4, 8
 
@@ -26,16 +28,23 @@ func (b *Budget) ChargeViews(n int64) {
 	if b == nil || n == 0 {
 		return
 	}
-	if total, limit := b.viewBytes.Add(n), min(maxViewBytes, b.Limit()/viewDivisor); n > 0 && total > limit {
+	if total, limit := b.viewTotals.Bytes.Add(n), min(maxViewBytes, b.Limit()/viewDivisor); n > 0 && total > limit {
 		b.views.shrink(total-limit+limit/viewHeadroom, 0)
 	}
 	b.Charge(Rings, n)
 }
 
-// ViewBytes returns the total of ChargeViews.
-func (b *Budget) ViewBytes() int64 {
+// ViewTotals describes all views of a broker. Many misses mean that the views lack memory.
+type ViewTotals struct {
+	Bytes  atomic.Int64  // the total of ChargeViews
+	Fills  atomic.Uint64 // scans that loaded records for all subscriptions of a view
+	Misses atomic.Uint64 // rounds that read the shard themselves, and so may have sent superseded records
+}
+
+// Views returns the totals of the budget's views.
+func (b *Budget) Views() *ViewTotals {
 	if b == nil {
-		return 0
+		return new(ViewTotals)
 	}
-	return b.viewBytes.Load()
+	return &b.viewTotals
 }
