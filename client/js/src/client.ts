@@ -32,7 +32,7 @@ export class Client {
 
   /** Returns the stream NAME or NAMESPACE/NAME, without contacting the broker. */
   stream(name: string): Stream {
-    return new Stream(this.#connection, this.#publisher, this.#path("streams", name));
+    return new Stream(this.#connection, this.#requester, this.#publisher, this.#path("streams", name));
   }
 
   /** Returns the cache NAME or NAMESPACE/NAME, without contacting the broker. */

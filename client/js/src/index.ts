@@ -2,6 +2,9 @@ export { Cache, type CacheEntry, type CacheEvent, type PutOptions, type WatchOpt
 export { Client } from "./client.js";
 export { type Bytes, Content } from "./encoding.js";
 export { FelixError, type RetryClass } from "./errors.js";
-export { type Gap, type KeyFilter, type PublishOptions, Stream, type StreamEvent, type StreamRecord, type SubscribeOptions } from "./stream.js";
+export type { Gap, LatestEvent, Reset, StreamEvent, StreamRecord, Synced } from "./records.js";
+export type { TableChange } from "./rows.js";
+export { type KeyFilter, type LatestOptions, type PublishOptions, Stream, type SubscribeOptions, type SyncedOptions, type TableOptions } from "./stream.js";
 export { type FollowOptions, Subscription } from "./subscription.js";
+export { Table, type TableSnapshot } from "./table.js";
 export type { ClientOptions, Receipt } from "./types.js";

@@ -1,36 +1,13 @@
 import type { Connection } from "./connection.js";
-import { type Bytes, type Content, contentOf, percentEncode, query, toBytes } from "./encoding.js";
+import { type Bytes, parseExact, percentEncode, query, toBytes, toText } from "./encoding.js";
+import { FelixError } from "./errors.js";
 import { checkOptions, FOLLOW_OPTIONS } from "./options.js";
 import type { Publisher } from "./publisher.js";
+import { decodeEvent, decodeLatest, decodeRecord, decodeWithSynced, type LatestEvent, type StreamEvent, type StreamRecord, type Synced } from "./records.js";
+import type { Requester } from "./requests.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
+import { Table } from "./table.js";
 import type { Receipt } from "./types.js";
-
-export interface StreamRecord {
-  type: "record";
-  shard: number;
-  offset: bigint;
-  /** When the broker appended the record. */
-  time: Date | undefined;
-  /** The key decoded as UTF-8. `keyBytes` has the exact bytes. */
-  key: string | undefined;
-  keyBytes: Uint8Array | undefined;
-  headers: [name: string, value: Content][];
-  payload: Content;
-  /** Set if the record deletes its key. The payload is then empty. */
-  tombstone?: true;
-}
-
-/** The shard's records from offset `from` up to but excluding `to` are lost. With a key filter, none of them may have matched. */
-export interface Gap {
-  type: "gap";
-  shard: number;
-  from: bigint;
-  to: bigint;
-  /** `recreated`, `restored` or `truncated` if the log itself changed. Then `to` can be below `from`. `purged` if later tombstones may have expired. */
-  reason?: string;
-}
-
-export type StreamEvent = StreamRecord | Gap;
 
 /** Selects the records that match any key or prefix. Without either, all records match. */
 export interface KeyFilter {
@@ -49,6 +26,32 @@ export interface SubscribeOptions extends KeyFilter, FollowOptions {
   last?: number | undefined;
 }
 
+export interface LatestOptions extends SubscribeOptions {
+  /**
+   * Omits the records that a later record of the same key has replaced, and adds the events `synced` and `reset`.
+   * `from` then defaults to `earliest`, and `bufferBytes` to 16,384.
+   */
+  latestPerKey: boolean;
+  /** The minimum milliseconds between two rounds of changes, up to an hour. Defaults to 0. */
+  interval?: number | undefined;
+}
+
+export interface SyncedOptions extends SubscribeOptions {
+  /** Adds the event `synced`, which marks the end of the history. Older brokers do not send it. */
+  synced: boolean;
+}
+
+export interface TableOptions extends KeyFilter {
+  /** The minimum milliseconds between two rounds of changes, up to an hour. Defaults to 0. */
+  interval?: number | undefined;
+  /** The size at which the table fails. Each key counts as its record's bytes plus 512. Defaults to 64 MiB. */
+  maxBytes?: number | undefined;
+  /** Bytes that the broker may send ahead of the table. Defaults to 65,536. */
+  bufferBytes?: number | undefined;
+  /** Closes the table when it aborts. */
+  signal?: AbortSignal | undefined;
+}
+
 export interface PublishOptions {
   /** Selects the shard, and is stored with the record. */
   key?: Bytes | undefined;
@@ -61,35 +64,28 @@ export interface PublishOptions {
   signal?: AbortSignal | undefined;
 }
 
-interface RecordBody {
-  shard: number;
-  offset: bigint;
-  time?: string;
-  key?: string;
-  key_base64?: string;
-  headers?: { name: string; value?: string; value_base64?: string }[];
-  payload?: string;
-  payload_base64?: string;
-  null?: boolean;
-}
+type AnyOptions = Partial<LatestOptions & SyncedOptions>;
 
-function decode(type: string, data: unknown): StreamEvent | undefined {
-  if (type !== "message") {
-    return type === "gap" ? { ...(data as Gap), type } : undefined;
+/** The broker cannot replace a record that it has sent, so a slow loop's values are as old as its buffer is long. */
+const LATEST_BUFFER_BYTES = 16_384;
+/** A table never leaves events in its buffer, and loads faster with more credit. */
+const TABLE_BUFFER_BYTES = 65_536;
+const MAX_INTERVAL_MS = 3_600_000;
+
+/** Validates a subscription's options, and returns its query string. */
+function eventsQuery({ key, keyPrefix, shard, from, since, last, latestPerKey, interval }: AnyOptions): string {
+  if ((key ?? keyPrefix) !== undefined && [key ?? [], keyPrefix ?? []].flat().length === 0) {
+    throw new RangeError("the key filter is empty; omit key and keyPrefix to receive all records");
   }
-  const body = data as RecordBody;
-  const key = (body.key ?? body.key_base64) === undefined ? undefined : contentOf(body.key, body.key_base64);
-  return {
-    type: "record",
-    shard: body.shard,
-    offset: body.offset,
-    time: body.time ? new Date(body.time) : undefined,
-    key: key?.text(),
-    keyBytes: key?.bytes(),
-    headers: (body.headers ?? []).map((header) => [header.name, contentOf(header.value, header.value_base64)]),
-    payload: contentOf(body.payload, body.payload_base64),
-    ...(key && body.null ? { tombstone: true } : {}),
-  };
+  if (interval !== undefined && !latestPerKey) {
+    throw new TypeError("interval requires latestPerKey");
+  }
+  if (interval !== undefined && !(Number.isInteger(interval) && interval >= 0 && interval <= MAX_INTERVAL_MS)) {
+    throw new RangeError("interval must be an integer from 0 to 3,600,000 milliseconds");
+  }
+  const start = { from: from?.toString(), since: since?.toISOString(), last: last?.toString() };
+  const rounds = { latest_per_key: latestPerKey ? "true" : undefined, interval: interval ? `${interval}ms` : undefined };
+  return query({ format: "json", key, key_prefix: keyPrefix, shard: shard?.toString(), ...start, ...rounds });
 }
 
 /** Unlike crypto.randomUUID, this also works in pages that were loaded without TLS. */
@@ -100,12 +96,14 @@ function randomId(): string {
 /** A stream. Get one from `Client.stream`. */
 export class Stream {
   readonly #connection: Connection;
+  readonly #requester: Requester;
   readonly #publisher: Publisher;
   readonly #path: string;
 
   /** @internal */
-  constructor(connection: Connection, publisher: Publisher, path: string) {
+  constructor(connection: Connection, requester: Requester, publisher: Publisher, path: string) {
     this.#connection = connection;
+    this.#requester = requester;
     this.#publisher = publisher;
     this.#path = path;
   }
@@ -124,15 +122,39 @@ export class Stream {
     return this.#publisher.publish(this.#path, key, { payload: toBytes(payload), id: id ?? undefined, headers: pairs.join(",") || undefined, tombstone }, signal);
   }
 
+  /** Starts a subscription that delivers each key's current record, and then its latest changes. */
+  subscribe(options: LatestOptions): Subscription<LatestEvent>;
+  /** Starts a subscription that also marks the end of the history. */
+  subscribe(options: SyncedOptions): Subscription<StreamEvent | Synced>;
   /** Starts a subscription that delivers each matching record once, or reports a gap. */
-  subscribe(options: SubscribeOptions = {}): Subscription<StreamEvent> {
-    checkOptions(options, `key keyPrefix shard from since last ${FOLLOW_OPTIONS}`);
-    const { key, keyPrefix, shard, from, since, last } = options;
-    if ((key ?? keyPrefix) !== undefined && [key ?? [], keyPrefix ?? []].flat().length === 0) {
-      throw new RangeError("the key filter is empty; omit key and keyPrefix to receive all records");
+  subscribe(options?: SubscribeOptions): Subscription<StreamEvent>;
+  subscribe(options: AnyOptions = {}): Subscription<LatestEvent> {
+    checkOptions(options, `key keyPrefix shard from since last latestPerKey interval synced ${FOLLOW_OPTIONS}`);
+    const path = `${this.#path}/events${eventsQuery(options)}`;
+    if (options.latestPerKey) {
+      return new Subscription(this.#connection, path, decodeLatest, { ...options, bufferBytes: options.bufferBytes ?? LATEST_BUFFER_BYTES });
     }
-    const start = { from: from?.toString(), since: since?.toISOString(), last: last?.toString() };
-    const parameters = query({ format: "json", key, key_prefix: keyPrefix, shard: shard?.toString(), ...start });
-    return new Subscription(this.#connection, `${this.#path}/events${parameters}`, decode, options);
+    return new Subscription(this.#connection, path, options.synced ? decodeWithSynced : decodeEvent, options);
+  }
+
+  /** Opens a map of each matching key's current record, which follows the stream until it is closed. */
+  table(options: TableOptions = {}): Table {
+    checkOptions(options, "key keyPrefix interval maxBytes bufferBytes signal");
+    const { maxBytes, bufferBytes = TABLE_BUFFER_BYTES, signal } = options;
+    return new Table(this.#connection, `${this.#path}/events${eventsQuery({ ...options, latestPerKey: true })}`, { bufferBytes, signal }, maxBytes);
+  }
+
+  /** Returns a key's current record, or undefined if the key is absent or deleted. */
+  async value(key: Bytes): Promise<StreamRecord | undefined> {
+    const path = `${this.#path}/value${query({ format: "json", key: toBytes(key) })}`;
+    try {
+      const { body } = await this.#requester.send({ op: "GET", path }, path);
+      return decodeRecord(parseExact(toText(body)));
+    } catch (error) {
+      if (error instanceof FelixError && error.reason === "key_not_found") {
+        return undefined;
+      }
+      throw error;
+    }
   }
 }

@@ -6,16 +6,19 @@ import type { Socket } from "./socket.js";
 import { backoff, Condition, until } from "./wait.js";
 
 export interface FollowOptions {
-  /** A saved `position` of an equal subscription. It overrides the other start options. */
-  after?: string | undefined;
+  /** A saved `position` of an equal subscription. It overrides the other start options. Null means that none is saved. */
+  after?: string | null | undefined;
   /** Bytes that the broker may send ahead of the application. Defaults to 262,144. */
   bufferBytes?: number | undefined;
   /** Closes the subscription when it aborts. */
   signal?: AbortSignal | undefined;
 }
 
-/** @internal Converts an event's type and data, or returns undefined to skip the event. */
-export type Decoder<T> = (type: string, data: unknown) => T | undefined;
+/**
+ * @internal Converts an event's type and data. It returns undefined to skip the event, or an error to end the subscription.
+ * It also receives the type `interrupted` after the last event of each request.
+ */
+export type Decoder<T> = (type: string, data: unknown) => T | FelixError | undefined;
 
 /** An entry takes effect when the application has consumed the values up to and including its own. */
 interface Entry<T> {
@@ -51,15 +54,15 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
     if (!Number.isInteger(bufferBytes) || bufferBytes < 1 || bufferBytes > 2 ** 30) {
       throw new RangeError("bufferBytes must be an integer from 1 to 1,073,741,824");
     }
-    if (after !== undefined && typeof after !== "string") {
-      throw new TypeError("after must be a subscription's position or undefined");
+    if (typeof (after ?? "") !== "string") {
+      throw new TypeError("after must be a subscription's position, null or undefined");
     }
     this.#connection = connection;
     this.#user = connection.user;
     this.#path = path;
     this.#decode = decode;
     this.#window = bufferBytes;
-    this.#position = after;
+    this.#position = after ?? undefined;
     const close = () => this.close();
     signal?.addEventListener("abort", close);
     if (signal?.aborted) {
@@ -143,6 +146,17 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
     }
   }
 
+  /** Queues an event, and reports whether the subscription continues. */
+  #accept(type: string, data: unknown, position?: string): boolean {
+    const value = data === undefined ? undefined : this.#decode(type, data);
+    if (value instanceof FelixError) {
+      this.#controller.abort(value);
+      return false;
+    }
+    this.#enqueue({ value, position });
+    return true;
+  }
+
   /** Subscribes and resumes until the subscription is closed or fails permanently. */
   async #follow(): Promise<never> {
     const { signal } = this.#controller;
@@ -202,13 +216,15 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
         return;
       }
       for (const { event = "message", data, id } of parser.push(chunk)) {
+        if (!this.#accept(event, data ? parseExact(data) : undefined, id)) {
+          return;
+        }
         if (event === "start") {
           this.#starts++;
           this.#onStart();
         } else if (event === "end") {
           failure = new FelixError(parseExact(data ?? "") as ErrorBody);
         }
-        this.#enqueue({ value: data ? this.#decode(event, parseExact(data)) : undefined, position: id });
       }
       const size = chunk.length;
       const returnCredit = () => {
@@ -224,6 +240,10 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
       await until(call.ended, signal);
     } finally {
       call.cancel();
+      if (!signal.aborted) {
+        this.#accept("interrupted", {});
+        this.#changed.notify();
+      }
     }
     if (failure) {
       throw failure;

@@ -1,30 +1,8 @@
-import { type Bytes, type Content } from "./encoding.js";
+import { type Bytes } from "./encoding.js";
+import { type LatestEvent, type StreamEvent, type StreamRecord, type Synced } from "./records.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
+import { Table } from "./table.js";
 import type { Receipt } from "./types.js";
-export interface StreamRecord {
-    type: "record";
-    shard: number;
-    offset: bigint;
-    /** When the broker appended the record. */
-    time: Date | undefined;
-    /** The key decoded as UTF-8. `keyBytes` has the exact bytes. */
-    key: string | undefined;
-    keyBytes: Uint8Array | undefined;
-    headers: [name: string, value: Content][];
-    payload: Content;
-    /** Set if the record deletes its key. The payload is then empty. */
-    tombstone?: true;
-}
-/** The shard's records from offset `from` up to but excluding `to` are lost. With a key filter, none of them may have matched. */
-export interface Gap {
-    type: "gap";
-    shard: number;
-    from: bigint;
-    to: bigint;
-    /** `recreated`, `restored` or `truncated` if the log itself changed. Then `to` can be below `from`. `purged` if later tombstones may have expired. */
-    reason?: string;
-}
-export type StreamEvent = StreamRecord | Gap;
 /** Selects the records that match any key or prefix. Without either, all records match. */
 export interface KeyFilter {
     key?: Bytes | readonly Bytes[] | undefined;
@@ -39,6 +17,29 @@ export interface SubscribeOptions extends KeyFilter, FollowOptions {
     since?: Date | undefined;
     /** Starts at the last records of a single key, or else at each shard's last matching records. */
     last?: number | undefined;
+}
+export interface LatestOptions extends SubscribeOptions {
+    /**
+     * Omits the records that a later record of the same key has replaced, and adds the events `synced` and `reset`.
+     * `from` then defaults to `earliest`, and `bufferBytes` to 16,384.
+     */
+    latestPerKey: boolean;
+    /** The minimum milliseconds between two rounds of changes, up to an hour. Defaults to 0. */
+    interval?: number | undefined;
+}
+export interface SyncedOptions extends SubscribeOptions {
+    /** Adds the event `synced`, which marks the end of the history. Older brokers do not send it. */
+    synced: boolean;
+}
+export interface TableOptions extends KeyFilter {
+    /** The minimum milliseconds between two rounds of changes, up to an hour. Defaults to 0. */
+    interval?: number | undefined;
+    /** The size at which the table fails. Each key counts as its record's bytes plus 512. Defaults to 64 MiB. */
+    maxBytes?: number | undefined;
+    /** Bytes that the broker may send ahead of the table. Defaults to 65,536. */
+    bufferBytes?: number | undefined;
+    /** Closes the table when it aborts. */
+    signal?: AbortSignal | undefined;
 }
 export interface PublishOptions {
     /** Selects the shard, and is stored with the record. */
@@ -59,6 +60,14 @@ export declare class Stream {
      * Retries store no duplicate.
      */
     publish(payload: Bytes, options?: PublishOptions): Promise<Receipt>;
+    /** Starts a subscription that delivers each key's current record, and then its latest changes. */
+    subscribe(options: LatestOptions): Subscription<LatestEvent>;
+    /** Starts a subscription that also marks the end of the history. */
+    subscribe(options: SyncedOptions): Subscription<StreamEvent | Synced>;
     /** Starts a subscription that delivers each matching record once, or reports a gap. */
     subscribe(options?: SubscribeOptions): Subscription<StreamEvent>;
+    /** Opens a map of each matching key's current record, which follows the stream until it is closed. */
+    table(options?: TableOptions): Table;
+    /** Returns a key's current record, or undefined if the key is absent or deleted. */
+    value(key: Bytes): Promise<StreamRecord | undefined>;
 }

@@ -1,6 +1,6 @@
 export interface FollowOptions {
-    /** A saved `position` of an equal subscription. It overrides the other start options. */
-    after?: string | undefined;
+    /** A saved `position` of an equal subscription. It overrides the other start options. Null means that none is saved. */
+    after?: string | null | undefined;
     /** Bytes that the broker may send ahead of the application. Defaults to 262,144. */
     bufferBytes?: number | undefined;
     /** Closes the subscription when it aborts. */

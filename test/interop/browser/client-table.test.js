@@ -1,0 +1,187 @@
+// Tests of tables and latestPerKey against a scripted WebSocket.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate as settle } from "node:timers/promises";
+import { setUp } from "./support/scripted.js";
+
+const notice = (type, data = {}, id = "") => `event: ${type}\ndata: ${JSON.stringify(data)}\n${id && `id: ${id}\n`}\n`;
+const [start, synced, reset] = [notice("start", { latest_per_key: true }), notice("synced"), notice("reset")];
+const record = (offset, fields) => `data: ${JSON.stringify({ shard: 0, offset, ...fields })}\nid: ${offset + 1}\n\n`;
+const put = (offset, key, payload) => record(offset, { key, payload });
+const remove = (offset, key) => record(offset, { key, payload: "", null: true });
+const texts = (rows) => Object.fromEntries([...rows].map(([key, { payload }]) => [key, payload.text()]));
+const stateOf = (table) => [texts(table), table.synced, table.error?.code];
+
+/** Returns a stream whose latest request receives the events that the test sends. */
+function script(t, options) {
+  const requests = [];
+  const { client, run } = setUp(t, (request, socket) => request.op === "GET" && requests.push({ ...request, socket }), options);
+  const wait = (ms) => run(new Promise((resolve) => setTimeout(resolve, ms)));
+  async function act(action, ms) {
+    await settle();
+    action(requests.at(-1));
+    await wait(ms);
+  }
+  return {
+    client,
+    requests,
+    run,
+    stream: client.stream("s"),
+    send: (...events) => act(({ id, socket }) => socket.data(id, events.join("")), 200),
+    fail: (code) => act(({ id, socket }) => socket.fail(id, code, "fatal"), 200),
+    disconnect: () => act(({ socket }) => socket.onclose(), 11_000),
+  };
+}
+
+test("synced and reset reach only the subscriptions that ask for them", async (t) => {
+  const { stream, send, run, requests } = script(t);
+  for (const [options, want] of [[{ after: null }, "record"], [{ synced: true }, "synced record"], [{ latestPerKey: true, interval: 250 }, "reset synced record"]]) {
+    const subscription = stream.subscribe(options);
+    await send(start, reset, synced, put(0, "a", "1"));
+    for (const type of want.split(" ")) {
+      assert.equal((await run(subscription.next())).value.type, type, JSON.stringify(options));
+    }
+  }
+  const sent = requests.map(({ path, credit, headers }) => [path.split("?")[1], credit, headers]);
+  assert.deepEqual(sent, [["format=json", 262_144, {}], ["format=json", 262_144, {}], ["format=json&latest_per_key=true&interval=250ms", 16_384, {}]]);
+});
+
+test("a broker that ignores latest_per_key causes an error before any record", async (t) => {
+  const { stream, send } = script(t);
+  const subscription = stream.subscribe({ latestPerKey: true });
+  await send(notice("start", {}, "7"), put(7, "a", "1"));
+  await assert.rejects(subscription.ready, { code: "unsupported" });
+  await assert.rejects(subscription.next(), { code: "unsupported" });
+  assert.equal(subscription.position, undefined);
+  const table = stream.table();
+  await send(notice("start"), put(7, "a", "1"));
+  await assert.rejects(table.ready, { code: "unsupported" });
+  assert.deepEqual(stateOf(table), [{}, false, "unsupported"]);
+});
+
+test("invalid options throw before a request is sent", async (t) => {
+  const { stream, requests } = script(t);
+  assert.throws(() => stream.subscribe({ interval: 5 }), /interval requires latestPerKey/);
+  assert.throws(() => stream.subscribe({ after: 5 }), /after must be/);
+  for (const options of [{ interval: "1s" }, { interval: -1 }, { interval: 3_600_001 }, { maxBytes: NaN }, { bufferBytes: 0 }, { key: [] }]) {
+    assert.throws(() => stream.table(options), RangeError, JSON.stringify(options));
+  }
+  assert.throws(() => stream.table({ from: "latest" }), /unknown option from/);
+  await assert.rejects(stream.value(), TypeError);
+  await settle();
+  assert.deepEqual(requests, []);
+});
+
+test("a table applies deletions, ignores records without a key, and resumes", async (t) => {
+  const { stream, send, disconnect, requests } = script(t);
+  const table = stream.table();
+  await send(start, put(0, "a", "1"), put(1, "b", ""), record(2, { payload: "keyless" }), remove(3, "never"));
+  assert.deepEqual(stateOf(table), [{ a: "1", b: "" }, false, undefined]);
+  await send(synced);
+  await table.ready;
+  await disconnect();
+  assert.deepEqual(stateOf(table), [{ a: "1", b: "" }, false, undefined]);
+  assert.equal(requests.at(-1).headers["Last-Event-ID"], "4");
+  await send(start, remove(4, "a"), synced);
+  assert.deepEqual([...stateOf(table), table.size, table.has("a")], [{ b: "" }, true, undefined, 1, false]);
+});
+
+test("a rebuild keeps the old values through a disconnection, and reports only the differences", async (t) => {
+  const { stream, send, disconnect } = script(t);
+  const table = stream.table();
+  await send(start, put(0, "same", "1"), put(1, "gone", "1"), put(2, "changed", "1"), put(3, "reused", "1"), synced);
+  const changes = [];
+  table.subscribe((batch) => changes.push(...batch.map(({ key, previous, record }) => `${key}: ${previous?.payload.text()} ${record?.payload.text()}`)));
+  await send(reset, put(0, "abandoned", "1"), reset, put(0, "same", "1"), put(1, "changed", "superseded"));
+  await disconnect();
+  await send(start, put(3, "reused", "2"), put(4, "changed", "2"), put(5, "new", "2"));
+  assert.deepEqual(stateOf(table), [{ same: "1", gone: "1", changed: "1", reused: "1" }, false, undefined]);
+  await send(synced);
+  assert.deepEqual(stateOf(table), [{ same: "1", changed: "2", reused: "2", new: "2" }, true, undefined]);
+  assert.deepEqual(changes, ["gone: 1 undefined", "changed: 1 2", "reused: 1 2", "new: undefined 2"]);
+});
+
+test("snapshots are immutable and change once per batch", async (t) => {
+  const { stream, send, disconnect } = script(t);
+  const { subscribe, getSnapshot } = stream.table();
+  const snapshots = [getSnapshot()];
+  const unsubscribe = subscribe(() => snapshots.push(getSnapshot()));
+  await send(start, ...Array.from({ length: 500 }, (_, i) => put(i, "a", `${i}`)), synced);
+  await send(remove(500, "never"), notice("progress", {}, "600"));
+  assert.equal(getSnapshot(), snapshots[1]);
+  await disconnect();
+  assert.equal(getSnapshot().records, snapshots[1].records);
+  unsubscribe();
+  await send(start, remove(600, "a"), synced);
+  const states = [...snapshots, getSnapshot()].map((snapshot) => [texts(snapshot.records), snapshot.synced, Object.isFrozen(snapshot)]);
+  assert.deepEqual(states, [[{}, false, true], [{ a: "499" }, true, true], [{ a: "499" }, false, true], [{}, true, true]]);
+});
+
+test("keys that are not UTF-8 do not collide", async (t) => {
+  const { stream, send } = script(t);
+  const table = stream.table();
+  const keys = [[0xff], [0xfe], [0xef, 0xbf, 0xbd], [0xc3, 0xbf], [0xed, 0xb3, 0xbf], [0xef, 0xbb, 0xbf], [0], []].map((bytes) => Buffer.from(bytes));
+  await send(start, ...keys.map((key, i) => record(i, { key_base64: key.toString("base64"), payload: `${i}` })), synced);
+  assert.deepEqual(keys.map((key) => table.get(key).payload.text()), [..."01234567"]);
+  assert.deepEqual([...table].map(([key]) => table.get(key).payload.text()), [..."01234567"]);
+  assert.equal(table.get("ÿ").payload.text(), "3");
+});
+
+test("a listener that throws stops neither the table nor other listeners", async (t) => {
+  const logged = t.mock.method(console, "error", () => {});
+  const { stream, send } = script(t);
+  const table = stream.table();
+  const [failure, seen] = [new Error("listener"), []];
+  table.subscribe(() => {
+    throw failure;
+  });
+  table.subscribe(() => seen.push(texts(table)));
+  await send(start, put(0, "a", "1"), synced);
+  await send(put(1, "a", "2"));
+  assert.deepEqual(seen, [{ a: "1" }, { a: "2" }]);
+  assert.equal(logged.mock.calls.filter((call) => call.arguments[0] === failure).length, 2);
+});
+
+test("the size limit counts only current values", async (t) => {
+  const { stream, send } = script(t);
+  const table = stream.table({ maxBytes: 2 * (512 + 2) });
+  await send(start, put(0, "a", "1"), put(1, "b", "1"), put(2, "a", "2"), synced);
+  await send(remove(3, "b"), put(4, "c", "1"));
+  await send(reset, put(5, "d", "1"), put(6, "e", "1"), synced);
+  assert.deepEqual(stateOf(table), [{ d: "1", e: "1" }, true, undefined]);
+  await send(put(7, "e", "12"));
+  assert.deepEqual(stateOf(table), [{ d: "1", e: "1" }, false, "table_full"]);
+  assert.match(table.getSnapshot().error.message, /exceeds 1028 bytes/);
+});
+
+test("a permanent error keeps the values, and a change of user removes them", async (t) => {
+  let subject = "ann";
+  const { client, stream, send, fail, run } = script(t, { auth: ({ id }, socket) => socket.end(id, { subject }) });
+  const failed = stream.table();
+  const errors = [];
+  failed.subscribe(() => errors.push(failed.error?.code));
+  await send(start, put(0, "a", "1"), synced);
+  await send(reset);
+  await fail("forbidden");
+  assert.deepEqual(stateOf(failed), [{ a: "1" }, false, "forbidden"]);
+  const live = stream.table();
+  await send(start, put(0, "a", "1"), synced);
+  subject = "bob";
+  await run(client.renewToken());
+  assert.deepEqual([failed, live].map(stateOf), Array(2).fill([{}, false, "user_changed"]));
+  assert.deepEqual([live.getSnapshot().records.size, errors], [0, [undefined, undefined, "forbidden", "user_changed"]]);
+});
+
+test("closing a table, its signal or its client ends it without an error", async (t) => {
+  const { client, stream, send } = script(t);
+  await assert.rejects(stream.table({ signal: AbortSignal.abort() }).ready, { code: "closed" });
+  for (const close of [(table) => table.close(), (_, controller) => controller.abort(), () => client.close()]) {
+    const controller = new AbortController();
+    const table = stream.table({ signal: controller.signal });
+    await send(start, put(0, "a", "1"), synced);
+    close(table, controller);
+    await send(put(1, "a", "2"));
+    assert.deepEqual(stateOf(table), [{ a: "1" }, false, undefined], String(close));
+  }
+});
