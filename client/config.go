@@ -264,7 +264,8 @@ const (
 	offeredFeaturesHi = wire.FeatureHiResharding | wire.FeatureHiProxy | wire.FeatureHiMultiplex | wire.FeatureHiCacheLog |
 		wire.FeatureHiRecordMetadata | wire.FeatureHiCompression | wire.FeatureHiExplicitShard | wire.FeatureHiHeadTrim | wire.FeatureHiGroupBatch |
 		wire.FeatureHiMessageIDs | wire.FeatureHiKeyFilter | wire.FeatureHiGroupPolicy | wire.FeatureHiRecordFields | wire.FeatureHiFollow |
-		wire.FeatureHiPublisherEpoch | wire.FeatureHiGroupRuns | wire.FeatureHiHorizon | wire.FeatureHiZone | wire.FeatureHiKafkaRouting
+		wire.FeatureHiPublisherEpoch | wire.FeatureHiGroupRuns | wire.FeatureHiHorizon | wire.FeatureHiZone | wire.FeatureHiKafkaRouting |
+		wire.FeatureHiLatestPerKey
 )
 
 var offeredExtensions = offeredFeaturesHi.ExtensionNames()

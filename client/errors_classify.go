@@ -55,6 +55,10 @@ func retryDelayOf(ms uint64) time.Duration {
 	return min(time.Duration(min(ms, uint64(time.Hour/time.Millisecond)))*time.Millisecond, time.Hour)
 }
 
+func invalidRequest(format string, args ...any) error {
+	return &Error{Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Message: fmt.Sprintf(format, args...)}
+}
+
 func unexpectedResponse(request string, m wire.Message) error {
 	return &ProtocolError{Where: whereControl, Err: fmt.Errorf("unexpected response to %s: %q", request, m.MessageType())}
 }

@@ -76,7 +76,7 @@ type shardFollower struct {
 // subscribe subscribes to a new shard, and retries for up to cfg.ResumeTimeout.
 func (f *shardFollower) subscribe(ctx context.Context, shard uint32, cfg SubscribeConfig) (*Subscription, error) {
 	c := f.client
-	cfg.Shard, cfg.Start = shard, Earliest()
+	cfg.Shard, cfg.Start, cfg.Checkpoint = shard, Earliest(), Checkpoint{}
 	var sub *Subscription
 	err := c.retryFor(ctx, c.resumeTimeout(cfg.ResumeTimeout), shard, func() (err error) {
 		sub, err = c.Subscribe(ctx, f.stream, cfg)
@@ -123,10 +123,10 @@ func (s *Subscription) reportRemovedRecords(from uint64) {
 	}
 }
 
-// skipRemovedBacklog reports the gap before the start of a resumed subscription. Without a filter, only an event would
+// skipRemovedBacklog reports the gap before the start of a resumed subscription. Without position notices, only an event would
 // move the position, and none may follow.
 func (s *Subscription) skipRemovedBacklog() {
-	if from, to := s.Position(), s.current.startOffset; s.target.keys.IsZero() && from < to {
+	if from, to := s.Position(), s.current.startOffset; !s.target.omitsRecords() && from < to {
 		s.dec.initialGap, s.dec.expected, s.dec.purgedBefore = s.dec.initialGap+to-from, to, 0
 		s.position.Store(to)
 		s.reportGap(from, to)

@@ -52,10 +52,10 @@ func (cn *conn) supportsSelection(m wire.Message) bool {
 	return !selects || cn.featuresHi.Has(wire.FeatureHiKeyFilter)
 }
 
-// adoptPosition moves a filtered subscription's position past the records that the broker has reported as not matching.
+// adoptPosition moves the position past the records that the broker has reported as omitted.
 // All decoded events have been returned. end is the last frame of the event stream, or nil.
 func (s *Subscription) adoptPosition(end *streamEnd) {
-	if s.target.keys.IsZero() {
+	if !s.target.omitsRecords() {
 		return
 	}
 	if end != nil && s.dec.expected >= s.current.startOffset { // otherwise a gap before the start is still unreported

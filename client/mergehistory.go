@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"slices"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/rules/shardplan"
@@ -20,10 +21,15 @@ type ShardBatch struct {
 // MergeHistory reads subscriptions up to their live offsets, and yields each key's older records first even if added
 // shards moved the key. Pass a filtered subscription with SubscribeConfig.Metadata for each shard, in the order of the
 // shards, or only one. They remain usable for the later records. An error ends the iteration, and its batch names the shard.
-// A shard's history ends early if its subscription continues in a recreated stream.
+// A shard's history ends early if its subscription continues in a recreated stream. LatestPerKey is an error.
 //
 // Prefer SubscribeAll, which also orders new records, and uses sealed epochs instead of clocks.
 func (c *Client) MergeHistory(ctx context.Context, s Stream, subs []*Subscription) iter.Seq2[ShardBatch, error] {
+	if slices.ContainsFunc(subs, func(sub *Subscription) bool { return sub.target.latestPerKey }) {
+		return func(yield func(ShardBatch, error) bool) {
+			yield(ShardBatch{}, invalidRequest("MergeHistory cannot read subscriptions with LatestPerKey; use SubscribeAll"))
+		}
+	}
 	if len(subs) < 2 {
 		return mergeHistory(ctx, shardplan.Layout{}, subs)
 	}
@@ -99,5 +105,5 @@ func rankedAttributes(meta *Metadata) wire.Attributes {
 	if meta == nil {
 		return wire.Attributes{}
 	}
-	return wire.Attributes{Key: meta.Key, TimeMicros: max(meta.Time.UnixMicro(), 0), HasProducerTime: !meta.ProducerTime.IsZero()}
+	return wire.Attributes{Key: meta.Key, Keyed: meta.Keyed, TimeMicros: max(meta.Time.UnixMicro(), 0), HasProducerTime: !meta.ProducerTime.IsZero()}
 }

@@ -35,7 +35,8 @@ var errNoOffsets = errors.New("felix: NextFrames requires a stream with offsets"
 // relays and bulk export. The frames are valid until the next call. Do not mix NextFrames with Next or NextBatch on one
 // subscription.
 //
-// With a key filter, a frame without records reports that the position has advanced to its Base.
+// With a key filter, a frame without records reports that the position has advanced to its Base. With LatestPerKey,
+// such a frame reports the end of a round and nothing else, and is the last frame of its call.
 func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return nil, errBusy
@@ -66,14 +67,16 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 					s.frames[i].FieldsOmitted = true
 				}
 			}
-			s.retry.Reset()
+			s.received()
 			s.position.Store(s.frames[len(s.frames)-1].Next())
 			return s.frames, nil
 		case err != nil:
 			return nil, s.finish(err)
 		case end != nil:
 			s.handleEnd(end)
-		case !s.target.keys.IsZero() && s.Position() > before:
+		case s.dec.roundEnded:
+			s.endRound()
+		case !s.dec.rounds && s.target.omitsRecords() && s.Position() > before:
 			s.frames, s.dec.initialGap = append(s.frames, Frame{Base: s.Position(), Gap: s.dec.initialGap}), 0
 			return s.frames, nil
 		default:

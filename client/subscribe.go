@@ -33,12 +33,22 @@ var ErrStreamRecreated = errors.New("felix: the stream was deleted and recreated
 type SubscribeConfig struct {
 	// Start is the start position. Defaults to Latest.
 	Start Start
+	// Checkpoint, if set, replaces Start. The subscription continues as the one that returned it would after an
+	// interruption, except that only SkipLost lets it continue in a recreated stream. Use the same Shard and Keys.
+	Checkpoint Checkpoint
 	// Shard is the index of the shard to read.
 	Shard uint32
 	// Keys selects records by key. The offsets of other records are skipped, and the lag limit counts only matching
 	// records. A broker that cannot filter causes an *UnsupportedError. A key's records can be in several shards; see
 	// Client.SubscribeAll.
 	Keys KeyFilter
+	// LatestPerKey delivers records in rounds. A round has the last record of each key between the position and a fixed
+	// offset, including tombstones, and every record without a key. From Earliest, the first round has the current values.
+	// A slow subscriber receives fewer rounds. Only the end of a round, and not LiveOffset, shows that no key is missing.
+	// A broker that lacks the feature causes an *UnsupportedError.
+	LatestPerKey bool
+	// Interval, if set, limits the rounds to one in each such period. It requires LatestPerKey, and is at most an hour.
+	Interval time.Duration
 	// Metadata requests each record's time, publisher, key and headers in Event.Metadata. The fields are empty if the
 	// broker is too old to send them.
 	Metadata bool
@@ -74,6 +84,9 @@ type SubscribeConfig struct {
 	// OnPosition is called when Position advances without an event, because no record up to position matches Keys. The
 	// broker reports this on reaching LiveOffset, and then every few seconds.
 	OnPosition func(position uint64)
+	// OnRound is called with the position at which a round of LatestPerKey ends, by the read that follows the round's last
+	// event. The first round is reported even if it is empty.
+	OnRound func(position uint64)
 	// OnRecreated is called before the subscription continues in another stream of the same name. That happens with
 	// SkipLost, or if the new stream contains the subscription's position, as it can after a restore or a data loss.
 	// A restored copy of the stream continues at the position. Any other stream is read from its oldest record, so
@@ -88,12 +101,24 @@ type SubscribeConfig struct {
 	OnSealed func(wire.ShardSealed)
 
 	cacheFilter wire.CacheFilter
+	// rejectedHorizon is set if the subscription continues at Start although the broker has rejected that horizon.
+	rejectedHorizon Horizon
 	// onRebased and onRemoved report that the earlier offsets are void, because the subscription continues at position in
 	// a recreated stream, or because that stream lacks the shard. They precede OnRecreated and OnShardRemoved.
 	onRebased func(position uint64)
 	onRemoved func()
 	// onAttached reports each new event stream after the first, even if OnResumed does not. It precedes OnResumed.
 	onAttached func()
+}
+
+func (cfg *SubscribeConfig) validate() error {
+	switch {
+	case cfg.Interval < 0 || cfg.Interval > wire.MaxRoundInterval:
+		return invalidRequest("subscribe: the interval %v is not between 0 and %v", cfg.Interval, wire.MaxRoundInterval)
+	case cfg.Interval > 0 && !cfg.LatestPerKey:
+		return invalidRequest("subscribe: Interval requires LatestPerKey")
+	}
+	return checkSelection(cfg.Keys, cfg.Start.wire().Last())
 }
 
 func (cfg *SubscribeConfig) retriesForever() bool {
@@ -121,12 +146,15 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
-	if err := checkSelection(cfg.Keys, cfg.Start.wire().Last()); err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	cfg.ResumeTimeout = c.withDeviceDefault(cfg.ResumeTimeout)
+	if !cfg.Checkpoint.IsZero() {
+		return c.subscribeAtCheckpoint(ctx, s, cfg)
+	}
 	t := subscribeTarget{stream: s, shard: cfg.Shard, keys: cfg.Keys, cacheFilter: cfg.cacheFilter, includeMetadata: cfg.Metadata}
-	t.seals = cfg.OnSealed != nil
+	t.seals, t.latestPerKey, t.interval = cfg.OnSealed != nil, cfg.LatestPerKey, cfg.Interval
 	if !cfg.NoReconnect { // a follower can end a subscription at any time
 		t.zone, t.spread = c.cfg.Zone, true
 	}
@@ -139,7 +167,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		client: c, target: t, cfg: cfg, startOffset: a.startOffset, liveOffset: a.liveOffset, hasOffsets: a.hasOffsets,
 		firstOffset: a.firstOffset, historyEnd: a.liveOffset, created: a.opened,
 		attached: a, current: a, lifetime: lifetime, cancel: cancel, retry: backoff.New(),
-		dec: decoder{id: a.id, expected: a.startOffset, hasExpected: a.hasOffsets, includeMetadata: cfg.Metadata},
+		dec: decoder{id: a.id, expected: a.startOffset, hasExpected: a.hasOffsets, includeMetadata: cfg.Metadata, rounds: cfg.LatestPerKey},
 	}
 	if cfg.Start.kind == startAt && a.hasOffsets {
 		// Expect the requested offset. If delivery starts later, the first batch shows whether the offsets in between
@@ -147,6 +175,8 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		sub.dec.expected = cfg.Start.offset
 	}
 	sub.position.Store(sub.dec.expected)
+	sub.horizon.Store(uint64(cfg.rejectedHorizon))
+	a.missedTombstones = cfg.rejectedHorizon != 0
 	sub.adoptHorizon(a, false)
 	sub.sealed.Store(&wire.ShardSealed{Epoch: a.sealedEpoch})
 	sub.incarnation.Store(new(a.incarnation))
@@ -223,6 +253,9 @@ func (s Start) wire() wire.Start {
 // SubscribeSince subscribes from the first record appended at or after t, or from the end of the shard if there is none
 // yet. It ignores cfg.Start.
 func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg SubscribeConfig) (*Subscription, error) {
+	if !cfg.Checkpoint.IsZero() {
+		return c.Subscribe(ctx, s, cfg)
+	}
 	// Subscribe before looking up the offset, so that no record appended after the lookup is missed.
 	cfg.Start = Latest()
 	sub, err := c.Subscribe(ctx, s, cfg)

@@ -17,7 +17,8 @@ var ErrEndReached = errors.New("felix: reached the end of the stream")
 // StreamConfig configures a StreamSubscription. Its callbacks are optional. They can run concurrently, on other
 // goroutines than the caller of Next.
 type StreamConfig struct {
-	// SubscribeConfig applies to every shard. Shard is ignored, and Start must not be an offset.
+	// SubscribeConfig applies to every shard. Shard is ignored, and Start must not be an offset. Checkpoint also replaces
+	// Since, Positions and Horizons.
 	SubscribeConfig
 	// Since, if set, replaces Start with the first record that was appended at or after that time.
 	Since time.Time
@@ -26,8 +27,13 @@ type StreamConfig struct {
 	Positions []uint64
 	// Horizons is the result of StreamSubscription.Horizons that belongs to Positions. See Resume.
 	Horizons []Horizon
-	// ToEnd ends the subscription with ErrEndReached after the records that were stored when it began.
+	// ToEnd ends the subscription with ErrEndReached after the records that were stored when it began. With
+	// LatestPerKey, it ends once every shard has completed a round, so it can also deliver newer records.
 	ToEnd bool
+	// MaxRankBytes limits the memory with which a LatestPerKey subscription to several shards recognizes a record that is
+	// older than one of its key from another shard. That takes 64 bytes per key. If more is needed and publishers have
+	// written keys to several shards, the subscription ends with the code limit_exceeded. Defaults to 256 MiB.
+	MaxRankBytes int64
 
 	// ConfigureShard can replace the callbacks for the shard cfg.Shard before it is opened. It must change nothing else.
 	ConfigureShard func(cfg *SubscribeConfig)
@@ -36,6 +42,12 @@ type StreamConfig struct {
 	// OnFollowError is called if watching for added shards fails permanently. The open shards then continue until one of
 	// them reports an addition. Without OnFollowError, the error ends the subscription immediately.
 	OnFollowError func(err error)
+	// OnSynced is called once, by the read that follows the last stored event of all shards. With LatestPerKey, every shard
+	// has then completed a round.
+	OnSynced func()
+
+	// onSyncChanged is like OnSynced, but also reports each interruption or added shard, and the round that completes it.
+	onSyncChanged func(synced bool)
 }
 
 // ShardEvent is an event and the shard that it was read from.
@@ -77,6 +89,8 @@ type StreamSubscription struct {
 	lent        *shardReader      // the reader whose buffer the last NextBatch returned, or nil
 	fixed       bool              // whether the plan covers every record to deliver, so that seals do not matter
 	refreshing  bool              // whether refresh is running
+	synced      bool              // the last value that was reported to OnSynced or onSyncChanged
+	ranks       keyRanks          // used only with LatestPerKey
 	orphaned    bool              // whether the stream was deleted before a needed layout arrived
 }
 
@@ -84,22 +98,43 @@ type StreamSubscription struct {
 // With exact SubscribeConfig.Keys, it opens only the shards that can hold those keys, and Last counts the records of a
 // single key across its shards. docs/concepts/guarantees.md lists the streams and publishers with weaker guarantees.
 func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (*StreamSubscription, error) {
-	if cfg.Start.kind == startAt {
+	if cfg.Start.kind == startAt && cfg.Checkpoint.IsZero() {
 		return nil, errors.New("felix: SubscribeAll cannot start at one offset, because each shard has its own; set Positions")
 	}
-	if err := checkSelection(cfg.Keys, cfg.Start.wire().Last()); err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	cfg.ResumeTimeout = c.withDeviceDefault(cfg.ResumeTimeout)
-	a := &StreamSubscription{client: c, stream: s, cfg: &cfg, ready: make(chan struct{}, 1), limits: map[uint32]uint64{}}
-	a.lifetime, a.end = context.WithCancelCause(context.Background())
-	if err := a.open(ctx); err != nil {
-		a.closeUnstarted()
-		a.end(err)
+	open := c.openAll
+	if !cfg.Checkpoint.IsZero() {
+		open = c.openAllAtCheckpoint
+	}
+	a, err := open(ctx, s, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.recallRanks(ctx); err != nil {
+		a.abandon()
 		return nil, err
 	}
 	a.start()
 	return a, nil
+}
+
+// openAll returns a subscription that the caller must start or abandon.
+func (c *Client) openAll(ctx context.Context, s Stream, cfg StreamConfig) (*StreamSubscription, error) {
+	a := &StreamSubscription{client: c, stream: s, cfg: &cfg, ready: make(chan struct{}, 1), limits: map[uint32]uint64{}}
+	a.lifetime, a.end = context.WithCancelCause(context.Background())
+	if err := a.open(ctx); err != nil {
+		a.abandon()
+		return nil, err
+	}
+	return a, nil
+}
+
+func (a *StreamSubscription) abandon() {
+	a.closeUnstarted()
+	a.end(ErrClosed)
 }
 
 // Next blocks until an event is available and returns it. Its errors are those of Subscription.Next. An error of one
@@ -129,9 +164,14 @@ func (a *StreamSubscription) await(ctx context.Context, n int, use func(*shardRe
 			sleep.Wake(a.ready) // another caller may need the signal that this one received
 			return err
 		}
-		if a.take(n, use) {
+		taken, report := a.take(n, use)
+		if taken {
 			sleep.Wake(a.ready)
 			return nil
+		}
+		if report != nil {
+			report()
+			continue
 		}
 		select {
 		case <-a.ready:

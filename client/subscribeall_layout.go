@@ -197,6 +197,7 @@ func (a *StreamSubscription) replan(r *shardReader, incarnation string, rebased 
 		}
 	}
 	a.plan, a.incarnation, a.merge, a.orphaned = shardplan.NewReader(d.readerLayout(), request), incarnation, nil, false
+	a.ranks = keyRanks{}
 	if a.described.differsFrom(old) && !a.described.differsFrom(incarnation) {
 		a.plan.Update(a.described.readerLayout())
 	}

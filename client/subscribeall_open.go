@@ -128,7 +128,7 @@ func (a *StreamSubscription) probeConfig(shard uint32, start Start) SubscribeCon
 
 func (a *StreamSubscription) shardConfig(shard uint32) SubscribeConfig {
 	cfg := a.cfg.SubscribeConfig
-	cfg.Shard = shard
+	cfg.Shard, cfg.Checkpoint = shard, Checkpoint{}
 	if a.cfg.ConfigureShard != nil {
 		a.cfg.ConfigureShard(&cfg)
 	}
@@ -206,9 +206,11 @@ func (a *StreamSubscription) start() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.merge = a.newStoredMerge()
-	if a.fixed = a.cfg.ToEnd && !a.plan.Outdated(); !a.fixed {
+	bounded := a.cfg.ToEnd && !a.plan.Outdated()
+	if !bounded {
 		a.tasks.Go(a.follow)
 	}
+	a.fixed = bounded && !a.cfg.LatestPerKey // a round can end after a seal that is still to come
 	for _, r := range a.readers {
 		if r != nil {
 			a.tasks.Go(func() { r.finish(r.read()) })
@@ -236,10 +238,15 @@ func (r *shardReader) subscribe(ctx context.Context, o shardplan.Opening) (err e
 	}
 	r.sub, err = c.Subscribe(ctx, s, cfg)
 	cursor, ok := errors.AsType[*CursorError](err)
+	skips := cfg.SkipLost && !r.all.cfg.Checkpoint.IsZero()
+	if ok && skips && cursor.Reason == wire.CursorPurged {
+		r.sub, err = c.subscribePastLoss(ctx, s, cfg, cursor)
+		return err
+	}
 	if !ok || cursor.Reason != wire.CursorTooOld {
 		return err
 	}
-	o.Initial = o.Initial && (o.Start.Kind != wire.StartOffset || cursor.Available > o.GapFrom) // otherwise no match was removed
+	o.Initial = o.Initial && !skips && (o.Start.Kind != wire.StartOffset || cursor.Available > o.GapFrom) // otherwise no match was removed
 	// Positions reports 0 for a shard that was not open yet, but the shard can begin at a higher offset.
 	if o.Initial && (o.Start.Offset > 0 || !r.optional) {
 		return err

@@ -3,20 +3,30 @@ package client
 import (
 	"fmt"
 	"io"
+	"slices"
 	"sort"
 
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // This file selects the events that are due. Except for take, its methods require StreamSubscription.mu.
 
-// take passes up to n due events of one shard to use, and reports whether there were any.
-func (a *StreamSubscription) take(n int, use func(*shardReader, []Event)) bool {
+// take passes up to n due events of one shard to use, and reports whether there were any. If it returns a callback
+// instead, the caller must call that and try again.
+func (a *StreamSubscription) take(n int, use func(*shardReader, []Event)) (taken bool, report func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.lent != nil {
 		a.lent.release()
 		a.lent = nil
+	}
+	if err := a.checkRanks(); err != nil {
+		a.end(err)
+		return false, nil
+	}
+	if report = a.syncReport(); report != nil {
+		return false, report
 	}
 	r, events := a.nextStored(n)
 	for i := 0; a.merge == nil && len(events) == 0 && i < len(a.readers); i++ {
@@ -26,18 +36,42 @@ func (a *StreamSubscription) take(n int, use func(*shardReader, []Event)) bool {
 	}
 	if len(events) == 0 {
 		a.endIfFinished()
-		return false
+		return false, nil
 	}
 	r.pending, r.position = r.pending[len(events):], events[len(events)-1].Offset+1
 	if a.turn = int(r.shard); len(r.pending) == 0 {
 		a.turn++
 	}
+	if r.roundEnded = false; a.cfg.LatestPerKey {
+		events = a.newestEvents(r, events)
+	}
 	for i := 0; r.ranked && !a.cfg.Metadata && i < len(events); i++ {
 		events[i].Metadata = nil
 	}
-	a.settle(r)
+	if a.settle(r); len(events) == 0 {
+		r.release()
+		sleep.Wake(a.ready)
+		return false, nil
+	}
 	use(r, events)
-	return true
+	return true, nil
+}
+
+// syncReport returns the callback to call if the subscription has become synced or is no longer synced, and otherwise nil.
+func (a *StreamSubscription) syncReport() func() {
+	if a.cfg.onSyncChanged == nil && (a.cfg.OnSynced == nil || a.synced) {
+		return nil
+	}
+	synced := !a.plan.Outdated() && !slices.ContainsFunc(a.readers, func(r *shardReader) bool {
+		return r != nil && r.shard < a.plan.Shards() && !r.synced && !a.finishedStored(r)
+	})
+	if synced == a.synced {
+		return nil
+	}
+	if a.synced = synced; a.cfg.onSyncChanged == nil {
+		return a.cfg.OnSynced
+	}
+	return func() { a.cfg.onSyncChanged(synced) }
 }
 
 // plans reports whether the plan applies to r. It does not if r is closed, or still reads a stream that was replaced.
@@ -49,7 +83,7 @@ func (a *StreamSubscription) plans(r *shardReader) bool {
 func (a *StreamSubscription) due(r *shardReader, n int) []Event {
 	events := r.pending[:min(n, len(r.pending))]
 	if a.cfg.ToEnd {
-		events = eventsBelow(events, max(r.storedEnd, a.awaited(r)))
+		events = eventsBelow(events, max(a.storedLimit(r), a.awaited(r)))
 	}
 	if len(events) == 0 || a.orphaned || !a.plans(r) {
 		return events
@@ -91,7 +125,8 @@ func (a *StreamSubscription) settle(r *shardReader) {
 		clear(a.limits)
 	}
 	a.plan.Advance(r.shard, r.position)
-	r.held = r.held || a.cfg.NoReconnect && len(r.pending) > 0 && (a.merge != nil && a.cfg.Keys.IsZero() || len(a.due(r, 1)) == 0)
+	r.synced = r.synced || a.finishedStored(r)
+	r.held = r.held || a.cfg.NoReconnect && !a.cfg.LatestPerKey && len(r.pending) > 0 && (a.merge != nil && a.cfg.Keys.IsZero() || len(a.due(r, 1)) == 0)
 	if a.plan.Done(r.shard) {
 		a.plan.Closed(r.shard)
 		a.readers[r.shard] = nil
@@ -113,8 +148,21 @@ func (a *StreamSubscription) pass(r *shardReader, tail uint64) bool {
 	return true
 }
 
+// finishedStored reports whether r has returned its stored records. With LatestPerKey, it must be between two rounds,
+// because a later record of the round can have replaced a stored one.
 func (a *StreamSubscription) finishedStored(r *shardReader) bool {
+	if a.cfg.LatestPerKey && (!r.roundEnded || r.position < r.storedEnd) {
+		return false
+	}
 	return r.open && r.reached(r.storedEnd) && a.awaited(r) == 0
+}
+
+// storedLimit returns the offset below which r's events count as stored records.
+func (a *StreamSubscription) storedLimit(r *shardReader) uint64 {
+	if a.cfg.LatestPerKey && !a.finishedStored(r) {
+		return shardplan.Open
+	}
+	return r.storedEnd
 }
 
 // endIfFinished ends the subscription if no shard has more to deliver.
@@ -182,7 +230,7 @@ func (a *StreamSubscription) nextStored(n int) (*shardReader, []Event) {
 			continue
 		}
 		if end == shardplan.Open {
-			end = r.storedEnd
+			end = a.storedLimit(r)
 		}
 		events := eventsBelow(a.due(r, n), end)
 		if len(events) == 0 {

@@ -15,7 +15,7 @@ var errPaused = errors.New("the shard waited for the stored records of other sha
 // The caller holds mu.
 func (a *StreamSubscription) mayBlockPublishers() bool {
 	d := a.described.Details
-	return a.merge != nil && a.cfg.Keys.IsZero() && d != nil && d.OnFull == "Block" && d.Persistent
+	return a.merge != nil && a.cfg.Keys.IsZero() && !a.cfg.LatestPerKey && d != nil && d.OnFull == "Block" && d.Persistent
 }
 
 // awaitDrained waits until the reader's batch is no longer in use. With mayPause, it closes the event stream if the merge

@@ -38,6 +38,9 @@ type shardReader struct {
 	sealFrom    uint64 // the position at which any gap before the seal has been reported
 	held        bool   // whether an event has had to wait for another shard or a layout
 	deleted     bool
+	roundEnded  bool   // whether a round has ended, and no event has been taken since
+	synced      bool   // whether the stored records have been returned
+	discarded   uint64 // the sum of the gaps of the events that were discarded since the last one that was returned
 }
 
 // newReader registers the reader of a shard. The caller holds mu.
@@ -45,7 +48,8 @@ func (a *StreamSubscription) newReader(shard uint32) *shardReader {
 	r := &shardReader{all: a, shard: shard, incarnation: a.incarnation, drained: make(chan struct{}, 1)}
 	l := a.plan.Layout()
 	r.optional = l.Epoch != 0 && len(a.cfg.Positions) > 0 && !a.cfg.Keys.IsZero()
-	r.optional, r.ranked = r.optional || len(l.History) > 0 && shard >= l.History[0].From, a.ranksStored()
+	r.optional, r.ranked = r.optional || len(l.History) > 0 && shard >= l.History[0].From, a.ranksStored() || a.cfg.LatestPerKey
+	r.optional = r.optional || !a.cfg.Checkpoint.IsZero()
 	r.lifetime, r.stop = context.WithCancel(a.lifetime)
 	a.readers[shard] = r
 	return r
@@ -56,6 +60,10 @@ func (r *shardReader) config() SubscribeConfig {
 	cfg.Metadata = cfg.Metadata || r.ranked
 	cfg.OnPosition = inOrder(func(position uint64) { r.update(func() { r.position = position }) }, cfg.OnPosition)
 	cfg.OnSealed = inOrder(r.sealed, cfg.OnSealed)
+	cfg.OnRound = inOrder(func(uint64) { r.update(func() { r.roundEnded = true }) }, cfg.OnRound)
+	if r.all.cfg.onSyncChanged != nil {
+		cfg.OnLost = inOrder(func(error) { r.update(func() { r.roundEnded, r.synced = false, false }) }, cfg.OnLost)
+	}
 	cfg.onAttached = r.resumed
 	cfg.onRebased = func(uint64) { r.rebased = true }
 	cfg.onRemoved = func() {
@@ -93,7 +101,7 @@ func (r *shardReader) observe() {
 	r.conn, r.incarnation, r.position, r.seal = s.current.conn, s.Incarnation(), s.Position(), *s.Sealed()
 	r.horizon = s.Horizon()
 	r.seal.Epoch = max(r.seal.Epoch, s.current.sealedEpoch)
-	if !s.target.keys.IsZero() {
+	if s.target.omitsRecords() {
 		r.sealFrom = s.current.startOffset
 	}
 }
@@ -169,7 +177,7 @@ func (r *shardReader) read() error {
 		}
 		var mayPause bool
 		r.update(func() {
-			if r.pending, mayPause = events, r.all.mayBlockPublishers(); r.all.merge == nil && !r.all.cfg.Metadata {
+			if r.pending, mayPause = events, r.all.mayBlockPublishers(); r.all.merge == nil && !r.all.cfg.Metadata && !r.all.cfg.LatestPerKey {
 				r.sub.dec.includeMetadata = false
 			}
 		})

@@ -57,6 +57,7 @@ type Subscription struct {
 	frames       []Frame // the last result of NextFrames
 	cursor       int
 	historyEnd   uint64 // where a merge of stored records ends: liveOffset, or less in a recreated stream
+	pace         roundPace
 	retry        *backoff.Backoff
 	interruption *interruption // state of the resume in progress; nil while there is an event stream
 	finalErr     error         // the error that ended the subscription; every later read returns it
@@ -143,12 +144,14 @@ func (s *Subscription) awaitRecords(ctx context.Context, storedOnly bool) error 
 		case len(s.events) > 0:
 			// Return the events first. If err is set, the malformed frame stays in the buffer and the next call reports
 			// it.
-			s.retry.Reset()
+			s.received()
 			return nil
 		case err != nil:
 			return s.finish(err)
 		case end != nil:
 			s.handleEnd(end)
+		case s.dec.roundEnded:
+			s.endRound()
 		case storedOnly && s.Position() >= s.historyEnd:
 			return errHistoryEnded
 		default:
@@ -175,6 +178,9 @@ func (s *Subscription) fill(ctx context.Context) error {
 	err := s.current.Frames.Fill()
 	switch {
 	case err == nil:
+		if s.dec.rounds && !s.current.Frames.Full() {
+			s.pace.drained = time.Now()
+		}
 		return nil
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		// contextWatch set the deadline because this call's context, or that of an earlier call, ended. The stream is
@@ -213,7 +219,7 @@ func (s *Subscription) finish(err error) error {
 }
 
 // Position returns the offset that follows the last event returned, or the start offset if there is none yet. Pass
-// it to At or Resume to continue in a new subscription. With a key filter, it also advances past records that do not match.
+// it to At or Resume to continue in a new subscription. With a key filter or LatestPerKey, it also advances past omitted records.
 // It is valid only if HasOffsets is true.
 func (s *Subscription) Position() uint64 { return s.position.Load() }
 

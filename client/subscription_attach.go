@@ -20,6 +20,9 @@ type subscribeTarget struct {
 	stream Stream
 	shard  uint32
 	keys   KeyFilter
+	// latestPerKey requests rounds, at most one in each interval. See roundPace for why that can exceed the configured one.
+	latestPerKey bool
+	interval     time.Duration
 	// cacheFilter selects records if stream is a cache's change log.
 	cacheFilter wire.CacheFilter
 	// proxyFor is the node ID of an unreachable leader. If it is set, the broker is asked to proxy the subscription.
@@ -36,6 +39,9 @@ type subscribeTarget struct {
 	// incarnation identifies the stream that a resuming subscription has read so far. It is empty if unknown.
 	incarnation string
 }
+
+// omitsRecords reports whether the broker skips the offsets of unwanted records, and sends position notices.
+func (t *subscribeTarget) omitsRecords() bool { return t.latestPerKey || !t.keys.IsZero() }
 
 // attachment is one event stream of a subscription. Each resume creates a new attachment.
 type attachment struct {
@@ -159,6 +165,9 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	if !cn.supportsSelection(request) {
 		return nil, nil, errNoKeyFilters
 	}
+	if t.latestPerKey && !cn.featuresHi.Has(wire.FeatureHiLatestPerKey) {
+		return nil, nil, &UnsupportedError{What: "subscriptions to the latest record of each key"}
+	}
 	m, err := cn.request(ctx, request)
 	if err != nil {
 		return nil, nil, err
@@ -209,6 +218,7 @@ func subscribeRequest(tenant string, t subscribeTarget, start Start) *wire.Subsc
 	m := &wire.Subscribe{
 		TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name, ProxyFor: t.proxyFor, CacheFilter: t.cacheFilter,
 		Metadata: t.includeMetadata, KeyFilter: t.keys, Last: uint32(start.wire().Last()), Seals: t.seals,
+		LatestPerKey: t.latestPerKey, IntervalMillis: uint32((t.interval + time.Millisecond - 1) / time.Millisecond),
 	}
 	if t.shard != 0 {
 		m.Shard = &t.shard

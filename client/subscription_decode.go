@@ -22,6 +22,8 @@ type decoder struct {
 	initialGap uint64
 	// purgedBefore makes the next skipped offsets a gap if they start below it, because tombstones have expired there.
 	purgedBefore uint64
+	// rounds is set if a position notice ends a round. The notice sets roundEnded, which stops decoding until it is cleared.
+	rounds, roundEnded bool
 	// recent identifies the first record of the last batch.
 	recent fingerprint
 
@@ -53,7 +55,7 @@ type streamEnd struct {
 func (d *decoder) decode(dst []Event, f *framebuf.Buffer, limit int, gap func(from, to uint64)) ([]Event, *streamEnd, error) {
 	for {
 		dst = d.appendEvents(dst, limit)
-		if len(dst) >= limit {
+		if len(dst) >= limit || d.roundEnded {
 			return dst, nil, nil
 		}
 		h, payload, ok, err := f.Peek()
@@ -161,7 +163,7 @@ func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipp
 	}
 	next.Gap, d.initialGap = next.Gap+d.initialGap, 0
 	if r.Count == 0 { // a position notice has no event to carry the gap
-		d.initialGap = next.Gap
+		d.initialGap, d.roundEnded = next.Gap, d.rounds
 	} else {
 		d.recent = fingerprintOf(base, r.Bytes[4:][:binary.BigEndian.Uint32(r.Bytes)])
 	}
@@ -212,7 +214,7 @@ func deref(v *uint64) uint64 {
 
 // decodeFrames is like decode, but does not split frames into events.
 func (d *decoder) decodeFrames(dst []Frame, f *framebuf.Buffer, gap func(from, to uint64)) ([]Frame, *streamEnd, error) {
-	for len(dst) < maxFrames {
+	for len(dst) < maxFrames && !d.roundEnded {
 		h, payload, ok, err := f.Peek()
 		// Stop before a compressed frame if dst has frames, because decompressing overwrites d.expanded, which they may
 		// alias.
@@ -234,13 +236,14 @@ func (d *decoder) decodeFrames(dst []Frame, f *framebuf.Buffer, gap func(from, t
 		if end != nil {
 			return dst, end, nil
 		}
-		if d.remaining > 0 {
+		if d.remaining > 0 || d.roundEnded {
 			if !d.next.HasOffset {
 				return dst, nil, errNoOffsets
 			}
 			dst = append(dst, Frame{
 				Base: d.next.Offset, Records: wire.Records{Count: d.remaining, Bytes: d.rest, Meta: d.meta}, Skipped: d.next.Skipped, Gap: d.next.Gap,
 			})
+			d.initialGap = 0
 			d.endFrame()
 		}
 	}

@@ -37,7 +37,7 @@ func (s *Subscription) historyDiffers(ctx context.Context, a *attachment) (bool,
 		return false, nil
 	case strings.HasPrefix(a.incarnation, postgresPrefix): // the database retains the records of a recreated stream
 		return !strings.HasPrefix(s.Incarnation(), postgresPrefix), nil
-	case !strings.HasPrefix(a.incarnation, restoredPrefix):
+	case !isRestored(a.incarnation):
 		return true, nil
 	case s.dec.recent == fingerprint{}:
 		return false, nil

@@ -20,6 +20,8 @@ type interruption struct {
 	lagged   *LaggedError
 	// unreported is set during a switch to or from a follower. OnLost is called only if an attempt fails.
 	unreported bool
+	// voluntary is set if the subscription closed a working event stream. It makes one attempt even with NoReconnect.
+	voluntary bool
 	// toFollower is set if the next attempt goes to a follower that the leader has selected.
 	toFollower bool
 	// addr is the broker to try first, or "" for any.
@@ -99,7 +101,7 @@ func (s *Subscription) resume(ctx context.Context) error {
 		return s.awaitShard(ctx)
 	case s.cfg.NoReconnect && s.interruption.lagged != nil:
 		return s.finish(s.interruption.lagged)
-	case s.cfg.NoReconnect || !s.dec.hasExpected:
+	case s.cfg.NoReconnect && !s.interruption.voluntary || !s.dec.hasExpected:
 		return s.finish(s.lostError(false))
 	}
 	began := time.Now()
@@ -133,7 +135,7 @@ func (s *Subscription) resume(ctx context.Context) error {
 			return s.finish(err)
 		case s.lostShard(ctx, err):
 			return s.handleLostShard()
-		case !s.interruption.policy.allows(err, time.Now()):
+		case s.cfg.NoReconnect || !s.interruption.policy.allows(err, time.Now()):
 			if isA[*CursorError](err) {
 				return s.finish(err)
 			}
@@ -210,7 +212,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 		a.close()
 		return ErrClosed
 	}
-	s.current, s.dec.id = a, a.id
+	s.current, s.dec.id, s.pace = a, a.id, roundPace{}
 	if recreated(s.Incarnation(), a.incarnation) {
 		s.sealed.Store(&wire.ShardSealed{Epoch: a.sealedEpoch})
 	}

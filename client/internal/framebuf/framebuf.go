@@ -71,6 +71,12 @@ func (f *Buffer) Fill() error {
 	return nil
 }
 
+// Full reports whether the last Fill used all free space, so that the stream may have had more data.
+func (f *Buffer) Full() bool { return f.full }
+
+// Len returns the number of buffered bytes.
+func (f *Buffer) Len() int { return f.end - f.start }
+
 func (f *Buffer) readError() error {
 	if errors.Is(f.err, io.EOF) && f.end > f.start {
 		return io.ErrUnexpectedEOF
