@@ -14,8 +14,8 @@ type Followers interface {
 	Open(ctx context.Context, st *stream.Stream, shard uint32) (*stream.Following, error)
 }
 
-// levelers is an optional part of Followers, to which no method can be added because applications may implement it.
-type levelers interface {
+// Levelers is an optional part of Followers, to which no method can be added because applications may implement it.
+type Levelers interface {
 	Crowded(served int) bool
 	NewLeveler(st *stream.Stream, shard uint32) func(ctx context.Context, served int) (int, *stream.Moved)
 }

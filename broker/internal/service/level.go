@@ -37,7 +37,7 @@ type crowd struct {
 }
 
 // levelReplicas moves subscribers away from replicas that have more than the others, until ctx ends.
-func (s *Service) levelReplicas(ctx context.Context, l levelers) {
+func (s *Service) levelReplicas(ctx context.Context, l Levelers) {
 	crowds := map[*stream.Shard]*crowd{}
 	for sleep.For(ctx, levelInterval) == nil && !s.Draining() {
 		movable := s.movableSubscriptions(l)
@@ -67,7 +67,7 @@ func (s *Service) levelReplicas(ctx context.Context, l levelers) {
 }
 
 // movableSubscriptions returns the subscriptions for which AllowMove had an effect, for each crowded shard.
-func (s *Service) movableSubscriptions(l levelers) map[*stream.Shard][]*Subscription {
+func (s *Service) movableSubscriptions(l Levelers) map[*stream.Shard][]*Subscription {
 	byShard := map[*stream.Shard][]*Subscription{}
 	for _, sub := range s.openSubscriptions.snapshot() {
 		if sub.movableIn != nil {

@@ -88,7 +88,7 @@ func New(cfg *Config) *Service {
 	if s.Followers != nil {
 		s.runPeriodically(ctx, proxyReturnInterval, func(time.Time) { s.returnToLocalReplicas(ctx) })
 	}
-	if l, ok := s.Followers.(levelers); ok {
+	if l, ok := s.Followers.(Levelers); ok {
 		s.tasks.Go(func() { s.levelReplicas(ctx, l) })
 	}
 	if caches := s.cacheDirectory(); caches != nil {

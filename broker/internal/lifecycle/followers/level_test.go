@@ -4,7 +4,12 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"felix.dev/felix/broker/internal/service"
 )
+
+// The service detects this interface at run time, and levels no replicas without it.
+var _ service.Levelers = (*Service)(nil)
 
 // level runs a leveler on each replica for an hour. assign returns the replica at which a subscriber resumes. level returns
 // the number of moves and the time of the last one.
