@@ -177,7 +177,7 @@ func classify(err error, repeatable bool) *stream.Error {
 // ReserveResponse charges a large response to the budgets for unread responses, or fails without waiting if they are
 // full. ReserveResponse and ReleaseResponse may be called from any goroutine.
 func (s *Session) ReserveResponse(n int64) *stream.Error {
-	switch acquireEach(s.unreadBudgets(), n, nil) {
+	switch acquireEach(s.unreadBudgets(), n, (*Budget).TryAcquire) {
 	case nil:
 		return nil
 	case &s.home.requests.Unread:
@@ -205,16 +205,18 @@ func (s *Session) unreadBudgets() []*Budget {
 
 // acquireAll acquires n bytes of each budget, or of none. It does not block if wait is nil.
 func acquireAll(budgets []*Budget, n int64, wait *WaitBudget) bool {
-	return acquireEach(budgets, n, wait) == nil
+	if wait == nil {
+		return acquireEach(budgets, n, (*Budget).TryAcquire) == nil
+	}
+	return acquireEach(budgets, n, func(b *Budget, n int64) bool { return b.acquire(n, wait) }) == nil
 }
 
-// acquireEach is like acquireAll, but returns the budget that is full, or nil if it succeeds.
-func acquireEach(budgets []*Budget, n int64, wait *WaitBudget) *Budget {
+// acquireEach acquires n bytes of each budget with acquire, or of none. It returns the budget that is full, or nil if it
+// succeeds.
+func acquireEach(budgets []*Budget, n int64, acquire func(*Budget, int64) bool) *Budget {
 	for i, b := range budgets {
-		if wait == nil && !b.TryAcquire(n) || wait != nil && !b.acquire(n, wait) {
-			for _, acquired := range budgets[:i] {
-				acquired.Release(n)
-			}
+		if !acquire(b, n) {
+			releaseAll(budgets[:i], n)
 			return b
 		}
 	}

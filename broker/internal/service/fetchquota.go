@@ -115,24 +115,19 @@ func (q *FetchQuota) Await(deadline time.Time, canceled <-chan struct{}) bool {
 	q.release()
 	wait := WaitBudget{canceled: canceled, limit: time.Until(deadline)}
 	defer wait.stop()
-	if wait.limit <= 0 {
+	acquire := func(b *Budget, n int64) bool { return q.acquire(b, n, &wait) }
+	if wait.limit <= 0 || acquireEach(q.budgets[:], q.wanted, acquire) != nil {
 		return false
-	}
-	for i, b := range q.budgets {
-		if !q.acquire(b, &wait) {
-			releaseAll(q.budgets[:i], q.wanted)
-			return false
-		}
 	}
 	q.held, q.wanted, q.last.starved = q.wanted, 0, false
 	return true
 }
 
-// acquire waits once for the refused batch, so that it keeps its position in b's queue. If the consumer displaces
-// stalled ones, acquire reports the wait at each displaceInterval and at the deadline.
-func (q *FetchQuota) acquire(b *Budget, wait *WaitBudget) bool {
+// acquire waits once for the n bytes of the refused batch, so that it keeps its position in b's queue. If the
+// consumer displaces stalled ones, acquire reports the wait at each displaceInterval and at the deadline.
+func (q *FetchQuota) acquire(b *Budget, n int64, wait *WaitBudget) bool {
 	if !q.pace.displacesStalled() {
-		return b.acquire(q.wanted, wait)
+		return b.acquire(n, wait)
 	}
 	note := q.session.svc.Memory.NoteRefusedResponse
 	if q.pace.class == slowClass {
@@ -148,7 +143,7 @@ func (q *FetchQuota) acquire(b *Budget, wait *WaitBudget) bool {
 		}
 	}
 	defer time.AfterFunc(displaceInterval, tick).Stop()
-	ok := b.acquire(q.wanted, wait)
+	ok := b.acquire(n, wait)
 	if !ok && wait.expired {
 		note(b)
 	}
