@@ -84,9 +84,10 @@ func (q *SendQueue) Throttle() bool {
 // Full reports whether the kernel would refuse a write because of pressure. Nothing signals the end of that state.
 func (q *SendQueue) Full() bool { return q.UnderPressure() && q.HasUnsent() }
 
-// HasUnsent reports whether the kernel had unsent data at the last measurement, and still has.
+// HasUnsent reports whether the kernel had unsent data at the last measurement, and still has. It does not take mu,
+// because writers that must not block call it, and a charge under mu can reclaim memory.
 func (q *SendQueue) HasUnsent() bool {
-	return q != nil && q.kernel.Load() > 0 && queuedBytes(q.raw) > 0
+	return q != nil && q.kernel.Load() > 0 && hasUnsent(q.raw)
 }
 
 // Wrote must follow a write that bypasses Writer.
@@ -140,7 +141,7 @@ func (q *SendQueue) End() {
 
 func (q *SendQueue) bytes() int64 { return q.heap.Load() + q.kernel.Load() + q.response.Load() }
 
-// queued is like queuedBytes, but allocates only once. The caller holds mu.
+// queued returns the result of sampleQueue, and allocates only once. The caller holds mu.
 func (q *SendQueue) queued() int64 {
 	if q.sample == nil {
 		q.sample = func(fd uintptr) { q.sampled = sampleQueue(fd) }

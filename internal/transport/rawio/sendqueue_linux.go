@@ -15,12 +15,12 @@ const throttledBytes = 5 << 10
 
 func measurableSocket(conn net.Conn) syscall.RawConn { return rawSocket(conn) }
 
-// queuedBytes returns the memory of the unacknowledged data, or 0 if all data was sent. The peer is then keeping up.
-func queuedBytes(raw syscall.RawConn) (n int64) {
-	_ = raw.Control(func(fd uintptr) { n = sampleQueue(fd) })
-	return n
+func hasUnsent(raw syscall.RawConn) (unsent bool) {
+	_ = raw.Control(func(fd uintptr) { unsent = queueLength(fd, unix.SIOCOUTQNSD) > 0 })
+	return unsent
 }
 
+// sampleQueue returns the memory of the unacknowledged data, or 0 if all data was sent. The peer is then keeping up.
 func sampleQueue(fd uintptr) int64 {
 	if queueLength(fd, unix.SIOCOUTQNSD) > 0 {
 		return max(queueLength(fd, unix.SIOCOUTQ), queueMemory(fd))

@@ -48,6 +48,9 @@ func TestKernelQueueIsChargedUntilTheSocketEnds(t *testing.T) {
 		if pressure && unsent > throttledBytes {
 			t.Errorf("the kernel accepted %d unsent bytes under pressure, want at most %d", unsent, throttledBytes)
 		}
+		if !pressure && !q.HasUnsent() {
+			t.Errorf("HasUnsent with %d unsent bytes: got false, want true", unsent)
+		}
 		q.End()
 		if _, err := s.Write(data); !errors.Is(err, syscall.EPIPE) {
 			t.Errorf("Write after End returned %v, want EPIPE", err)

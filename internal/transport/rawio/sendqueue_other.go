@@ -10,7 +10,7 @@ import (
 // No socket is measurable on this platform, so the other functions are never called.
 
 func measurableSocket(net.Conn) syscall.RawConn { return nil }
-func queuedBytes(syscall.RawConn) int64         { return 0 }
+func hasUnsent(syscall.RawConn) bool            { return false }
 func sampleQueue(uintptr) int64                 { return 0 }
 func acknowledgedBytes(syscall.RawConn) uint64  { return 0 }
 func discardOnClose(syscall.RawConn, bool)      {}
