@@ -82,6 +82,10 @@ type conn struct {
 	quota             service.FetchQuota
 	unsentLimit       int // the socket's limit on unsent bytes, or 0 for the system's default
 
+	// anonymousDeadline limits an anonymous connection until its first request that needs a principal. It is zero if SASL
+	// is required, because the timer of serveUntilAuthenticated applies then.
+	anonymousDeadline time.Time
+
 	readDeadline  sharedDeadline
 	writeDeadline sharedDeadline // belongs to the acknowledger while it has unsent responses
 
@@ -143,7 +147,8 @@ func (c *conn) serve() {
 	}
 	var err error
 	if c.srv.cfg.Anonymous != nil {
-		err = c.socket.SetDeadline(time.Now().Add(idleTimeout))
+		c.anonymousDeadline = time.Now().Add(idleTimeout)
+		err = c.socket.SetDeadline(c.anonymousDeadline)
 	} else {
 		err = c.serveUntilAuthenticated(authTimeout)
 	}
@@ -329,8 +334,8 @@ func (c *conn) stopWatching() {
 	// These calls fail only on a closed socket, which also ends the check.
 	_ = c.socket.SetReadDeadline(time.Unix(1, 0))
 	<-c.checkEnded
-	_ = c.socket.SetReadDeadline(time.Now().Add(c.svc.AuthTimeout))
-	c.readDeadline = sharedDeadline{}
+	_ = c.socket.SetReadDeadline(c.anonymousDeadline)
+	c.readDeadline = sharedDeadline{} // the next authenticated request renews it
 }
 
 // appendResponseHeader appends the header, with a placeholder for setSize.
