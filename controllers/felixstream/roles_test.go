@@ -91,6 +91,7 @@ func (c *mirroredCluster) DeleteStreamIf(ctx context.Context, name admin.Name, o
 	if only.MirrorEpoch != nil && *only.MirrorEpoch != c.role.Epoch {
 		return &admin.Error{Code: admin.CodeConflict, Message: "its role has changed"}
 	}
+	only.MirrorEpoch = nil // the wrapped cluster does not know c.role
 	return c.Cluster.DeleteStreamIf(ctx, name, only)
 }
 

@@ -165,6 +165,9 @@ func checkCondition(x *stream, only admin.StreamCondition) error {
 	if only.Incarnation != "" && only.Incarnation != x.incarnation || only.Owner != nil && *only.Owner != x.spec.Owner {
 		return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "the stream has a different ID or owner"}
 	}
+	if only.MirrorEpoch != nil && *only.MirrorEpoch != 0 { // a simulated stream never has a role
+		return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "the stream has a different mirror epoch"}
+	}
 	return nil
 }
 

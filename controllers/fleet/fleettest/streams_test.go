@@ -42,6 +42,24 @@ func TestStreamChangesRequireOwner(t *testing.T) {
 	}
 }
 
+func TestStreamChangesCheckMirrorEpoch(t *testing.T) {
+	s := started(t, 3)
+	name := admin.Name{Tenant: "team", Namespace: "default", Stream: "orders"}
+	if _, err := s.Make(admin.StreamSpec{Name: name, Shards: 1}); err != nil {
+		t.Fatal(err)
+	}
+	conflict, other := &admin.Error{Code: admin.CodeConflict}, admin.StreamCondition{MirrorEpoch: new(uint64(1))}
+	if _, err := s.UpdateStream(t.Context(), name, admin.StreamChange{Shards: new(uint32(2)), If: other}); !errors.Is(err, conflict) {
+		t.Errorf("update with another epoch: got %v, want a conflict", err)
+	}
+	if err := s.DeleteStreamIf(t.Context(), name, other); !errors.Is(err, conflict) {
+		t.Errorf("delete with another epoch: got %v, want a conflict", err)
+	}
+	if err := s.DeleteStreamIf(t.Context(), name, admin.StreamCondition{MirrorEpoch: new(uint64(0))}); err != nil {
+		t.Errorf("delete with the stream's epoch: got %v, want no error", err)
+	}
+}
+
 func TestDrainMovesUnreplicatedShards(t *testing.T) {
 	s := started(t, 3)
 	name := admin.Name{Tenant: "team", Namespace: "default", Stream: "logs"}
