@@ -43,6 +43,23 @@ func TestGraceOutlastsOnlyRepeatedDelays(t *testing.T) {
 	}
 }
 
+// A pause justifies a longer grace period than repeated delays do, but that period ends sooner.
+func TestPauseKeepsTheGraceOfEarlierDelays(t *testing.T) {
+	t.Parallel()
+	paused, unpaused, start := &Node{cfg: NodeConfig{Timings: fast}}, &Node{cfg: NodeConfig{Timings: fast}}, time.Now()
+	paused.observeTick(500*time.Millisecond, start)
+	unpaused.observeTick(500*time.Millisecond, start)
+	resumed := start.Add(5 * time.Second)
+	paused.observeTick(4*time.Second, resumed)
+	if got, want := paused.ownGrace(resumed), fast.maxGrace(); got != want {
+		t.Errorf("grace right after the pause: got %v, want %v", got, want)
+	}
+	later := resumed.Add(pauseDecay)
+	if got, want := paused.ownGrace(later), unpaused.ownGrace(later); got != want || got == 0 {
+		t.Errorf("grace %v after the pause: got %v, want the earlier delay's %v", pauseDecay, got, want)
+	}
+}
+
 // After a pause, other timers can fire before the ticker has recorded its delay.
 func TestGraceIncludesOverdueTick(t *testing.T) {
 	t.Parallel()
