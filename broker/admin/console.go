@@ -13,6 +13,7 @@ func (s *Server) consoleRoutes(mux router) {
 	if s.cfg.Records != nil {
 		mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}/records", http.HandlerFunc(s.serveRecords))
 		mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}/events", http.HandlerFunc(s.serveRecords))
+		mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}/value", http.HandlerFunc(s.serveRecords))
 		mux.Handle("/v1/caches/{tenant}/{namespace}/{cache}/events", http.HandlerFunc(s.serveRecords))
 	}
 }

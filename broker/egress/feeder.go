@@ -25,6 +25,7 @@ type feeder struct {
 	sub          *stream.Subscription
 	w            Writer
 	gate         *gateState // nil unless w is a Gate
+	syncer       Syncer     // nil unless w is a Syncer that awaits its call
 	end          func(stream.End)
 	stopWatching func() bool // unregisters the callback for the end of w's context
 
@@ -62,10 +63,14 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 		if ctx := f.w.Context(); ctx.Err() != nil {
 			return f.interruptedEnd(stream.EndCancelled, context.Cause(ctx)), true
 		}
+		f.reportSynced()
 		if f.partial == nil && f.batching() && f.park() {
 			return stream.End{}, false
 		}
 		piece, page := f.readSizes()
+		if f.sub.LatestPerKey() {
+			piece = min(piece, roundWriteBytes)
+		}
 		p, status := f.sub.Next(piece, max(page, f.reservedBytes()))
 		if f.partial != nil && status != stream.Large && (status != stream.Ready || !f.partial.continuedBy(&p)) {
 			if f.passOnPartial(status) {
@@ -84,11 +89,12 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 			return f.sub.End(), true
 		case stream.Idle:
 			f.releaseLarge() // any reserved memory is unused, because there is nothing left to send
-			if f.park() {
+			if f.reportSynced(); f.park() {
 				return stream.End{}, false
 			}
 		case stream.Ready:
 			if f.gated(&p) {
+				f.reportSynced()
 				if r := f.awaitGate(); r != 0 {
 					return f.interruptedEnd(r, nil), true
 				}

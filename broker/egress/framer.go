@@ -47,6 +47,7 @@ func (f *feeder) start() {
 		f.gate = &gateState{Gate: gate}
 		f.askGate(0)
 	}
+	f.syncer, _ = f.w.(Syncer)
 	f.inheritPartial()
 	f.run()
 }

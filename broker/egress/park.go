@@ -106,6 +106,9 @@ func (g *group) serveParked() {
 // writeDirect writes a borrowed feeder's pending frame if the transport accepts it without blocking. It reports whether
 // the feeder is then idle.
 func (f *feeder) writeDirect() bool {
+	if f.syncer != nil { // Synced may block
+		return false
+	}
 	p, ok := f.sub.Direct(directBytes)
 	if _, sealed := f.sub.SealNotice(); !ok || sealed || f.gated(&p) || len(p.Bytes) > 0 && f.w.TryWriteAll(p.Bytes) != nil {
 		return false

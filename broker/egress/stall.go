@@ -39,8 +39,12 @@ func (f *feeder) writeRetaining(b []byte, retained int64) error {
 
 // stepSize returns the most that the feeder passes to the transport at once.
 func (f *feeder) stepSize() int {
+	size := stepBytes
 	if f.engine.cfg.Memory.UnderPressure() {
-		return memory.SmallWriteBytes
+		size = memory.SmallWriteBytes
 	}
-	return stepBytes
+	if f.sub.LatestPerKey() {
+		return min(size, roundWriteBytes)
+	}
+	return size
 }

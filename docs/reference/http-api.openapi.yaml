@@ -64,7 +64,7 @@ paths:
         - $ref: "#/components/parameters/Stream"
         - name: shard
           in: query
-          description: Defaults to 0. It is required with a key filter if the stream has several shards.
+          description: Defaults to 0. It is required with a key filter if the stream has several shards, except for one key with last=1.
           schema: {type: integer, minimum: 0, maximum: 255}
         - name: from
           in: query
@@ -127,8 +127,8 @@ paths:
           schema: {type: integer, minimum: 0, maximum: 255}
         - name: from
           in: query
-          description: earliest, latest, an offset or an event id.
-          schema: {type: string, default: latest}
+          description: earliest, latest, an offset or an event id. Defaults to latest, or with latest_per_key to earliest.
+          schema: {type: string}
         - $ref: "#/components/parameters/Since"
         - $ref: "#/components/parameters/Last"
         - $ref: "#/components/parameters/RecordKey"
@@ -139,18 +139,59 @@ paths:
           in: query
           description: With text, an event's data is the payload. With json, it is a Record.
           schema: {type: string, enum: [text, json], default: text}
+        - name: latest_per_key
+          in: query
+          description: Sends each key's latest record, and then its changes. A record is omitted if a later one of its key replaces it before it is sent.
+          schema: {type: boolean, default: false}
+        - name: interval
+          in: query
+          description: The least time between two rounds of a shard's changes. Requires latest_per_key.
+          schema: {type: string, example: 250ms}
         - $ref: "#/components/parameters/LastEventIDQuery"
         - $ref: "#/components/parameters/LastEventID"
       responses:
         "200":
           description: >-
             Events of the types start, message (a record), base64 (a payload that is binary or contains CR), gap (a Gap),
-            progress (an empty object; only its id matters) and end (an Error). An id lists the next offset of each shard and a tag for the incarnation. If the Accept header names text/event-stream,
+            progress (only its id matters), synced (the history of all shards has been sent) and end (an Error). With latest_per_key, reset (discard all keys)
+            replaces gap, and the text format has tombstone. The data of progress, synced, reset and tombstone is an empty object.
+            An id lists the next offset of each shard and a tag for the incarnation. If the Accept header names text/event-stream,
             a retryable error also has this status, with an end event.
           content:
             text/event-stream:
               schema: {type: string}
               example: "data: hello\nid: 42,0,17@kqdmtbsh\n\n"
+        default:
+          $ref: "#/components/responses/Error"
+  /v1/streams/{tenant}/{namespace}/{stream}/value:
+    get:
+      operationId: getStreamValue
+      summary: Read the latest record of a key, from whichever shard has it
+      security: [{bearer: []}, {query: []}, {cookie: []}]
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Namespace"
+        - $ref: "#/components/parameters/Stream"
+        - name: key
+          in: query
+          description: The key. Either key or key_base64 is required.
+          schema: {type: string}
+        - name: key_base64
+          in: query
+          description: The key in base64, with either alphabet.
+          schema: {type: string}
+        - name: format
+          in: query
+          description: With text, the body is the payload. With json, it is a Record.
+          schema: {type: string, enum: [text, json], default: text}
+      responses:
+        "200":
+          description: The value. If the key has no record, or its latest is a tombstone, the status is 404 with the reason key_not_found.
+          content:
+            application/octet-stream:
+              schema: {type: string, format: binary}
+            application/json:
+              schema: {$ref: "#/components/schemas/Record"}
         default:
           $ref: "#/components/responses/Error"
   /v1/caches/{tenant}/{namespace}/{cache}/value:
@@ -387,6 +428,7 @@ components:
       type: object
       required: [records, next, end]
       properties:
+        shard: {type: integer, description: The shard of next and end. Set only if the broker selected the shard for one key with last=1.}
         records: {type: array, items: {$ref: "#/components/schemas/Record"}}
         next: {type: integer, format: int64, description: Start of the following page.}
         end: {type: integer, format: int64, description: Committed mark of the shard.}

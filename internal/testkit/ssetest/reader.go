@@ -14,13 +14,21 @@ type Reader struct {
 	in      *bufio.Reader
 	id      string
 	afterCR bool
+	synced  bool
 }
 
 // NewReader returns a Reader of r.
 func NewReader(r io.Reader) *Reader { return &Reader{in: bufio.NewReader(r)} }
 
+// WithSynced makes Next return a stream's "synced" event too. It returns r.
+func (r *Reader) WithSynced() *Reader {
+	r.synced = true
+	return r
+}
+
 // Next returns the next event. It discards an incomplete event at the end of the input. Like a page without a
-// listener for them, it takes only the id from "progress" events, whose number depends on timing.
+// listener for them, it takes only the id from "progress" events, whose number depends on timing, and from a
+// stream's "synced" event, whose place does.
 func (r *Reader) Next() (Event, error) {
 	var kind string
 	var data []string
@@ -31,7 +39,7 @@ func (r *Reader) Next() (Event, error) {
 		}
 		field, value, _ := strings.Cut(line, ":")
 		switch value = strings.TrimPrefix(value, " "); {
-		case line == "" && data != nil && kind != "progress":
+		case line == "" && data != nil && kind != "progress" && (r.synced || kind != "synced" || data[0] != "{}"):
 			return Event{Type: kind, Data: strings.Join(data, "\n"), ID: r.id}, nil
 		case line == "":
 			kind, data = "", nil

@@ -30,6 +30,9 @@ func (c *PushConn) Account(budget rawio.Budget) {
 // Detach switches the connection to non-blocking writes. It must not be called concurrently with Write.
 func (c *PushConn) Detach() { c.socket.Store(newSocket(c.Conn, c.direct.Queue)) }
 
+// LimitUnsent limits the unsent bytes that the kernel queues. It requires Account, and Detach overrides it.
+func (c *PushConn) LimitUnsent(bytes int) { c.direct.LimitUnsent(bytes) }
+
 func (c *PushConn) Write(p []byte) (int, error) {
 	if s := c.socket.Load(); s != nil {
 		return s.Write(p)

@@ -65,9 +65,7 @@ func (h *handler) getValue(w http.ResponseWriter, r *http.Request, query url.Val
 			return err
 		}
 		if got.Version == nil {
-			e := newError(wire.CodeNotFound, reasonKeyNotFound, "the cache has no key %.64q", key)
-			e.Retry = wire.RetryFatal
-			return e
+			return keyNotFound("cache", key)
 		}
 		if size := int64(len(got.Value)); size > service.RequestOverhead {
 			if e := req.ReserveResponse(size); e != nil {
@@ -79,10 +77,7 @@ func (h *handler) getValue(w http.ResponseWriter, r *http.Request, query url.Val
 		if got.ExpiresAtMillis != 0 {
 			w.Header().Set(expiresHeader, expiry(got.ExpiresAtMillis).Format(time.RFC3339Nano))
 		}
-		w.Header().Set("Content-Type", "application/octet-stream")
-		w.Header().Set("Content-Length", strconv.Itoa(len(got.Value)))
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.writeTimeout)) // fails only on a closed connection
-		_, _ = w.Write(got.Value)                                                          // #nosec G705 -- served as opaque bytes; fails only if the client has disconnected
+		h.writeValue(w, opaqueType, got.Value)
 		return nil
 	})
 }

@@ -33,6 +33,9 @@ type selection struct {
 	others  wire.Start        // start position of the shards that id does not list
 	since   *time.Time        // if set, replaces others with the first record at or after that time
 	resumed bool              // whether a broker issued id, so that an unavailable position is a gap and not an error
+
+	latestPerKey bool
+	interval     time.Duration // the least time between rounds
 }
 
 func (s *selection) noun() string {
@@ -56,15 +59,29 @@ func lastEventID(r *http.Request, query url.Values) string {
 	return cmp.Or(r.Header.Get("Last-Event-ID"), query.Get(lastEventIDParam))
 }
 
+func parseFormat(query url.Values) (asJSON bool, err error) {
+	format := cmp.Or(query.Get("format"), "text")
+	if format != "json" && format != "text" {
+		return false, invalid("format %.32q: must be text or json", format)
+	}
+	return format == "json", nil
+}
+
 func parseSelection(query url.Values, lastEventID string) (sel selection, err error) {
 	if sel.shard, err = intParam(query, "shard", allShards, 0, catalog.MaxShards-1); err != nil {
 		return sel, err
 	}
-	format := cmp.Or(query.Get("format"), "text")
-	if sel.asJSON = format == "json"; !sel.asJSON && format != "text" {
-		return sel, invalid("format %.32q: must be text or json", format)
+	if sel.asJSON, err = parseFormat(query); err != nil {
+		return sel, err
 	}
-	sel.id, sel.others, err = parseFrom(cmp.Or(lastEventID, query.Get("from"), "latest"))
+	if sel.latestPerKey, sel.interval, err = parseRounds(query); err != nil {
+		return sel, err
+	}
+	from := "latest"
+	if sel.latestPerKey && !query.Has("since") {
+		from = "earliest"
+	}
+	sel.id, sel.others, err = parseFrom(cmp.Or(lastEventID, query.Get("from"), from))
 	sel.resumed = lastEventID != "" || sel.id.tag != ""
 	if err == nil && lastEventID == "" { // an EventSource repeats its URL when it resumes
 		since, sinceErr := parseSince(query)
@@ -129,7 +146,11 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	}
 	setEventHeaders(w)
 	keepAlive := min(h.keepAlive, maxKeepAlive)
-	if conn := hijack(w, r, h.writeTimeout); conn != nil {
+	conn := hijack(w, r, h.writeTimeout)
+	if admitted, ok := r.Context().Value(connKey{}).(*admittedConn); ok && sel.latestPerKey {
+		admitted.LimitUnsent(roundUnsentBytes)
+	}
+	if conn != nil {
 		f.start(conn, responseHead(w.Header()), subs, keepAlive)
 		go f.wait() // Service.Close waits for this goroutine, because it closes req
 		return nil

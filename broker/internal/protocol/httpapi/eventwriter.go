@@ -143,11 +143,15 @@ func (w *eventWriter) sendNotice(i int, to wire.Start, name string, data any) {
 }
 
 func (w *eventWriter) sendEnd(cause error) {
-	if !w.lock() {
-		return
+	if w.lock() {
+		defer w.unlock()
+		w.endLocked(nil, cause)
 	}
-	defer w.unlock()
-	if w.write(appendNotice(nil, "end", bodyOf(cause), w.id())) == nil {
+}
+
+// endLocked sends the given events and an "end" event. The caller holds the write lock.
+func (w *eventWriter) endLocked(events []byte, cause error) {
+	if w.write(appendNotice(events, "end", bodyOf(cause), w.id())) == nil {
 		w.sink.finish(w.ctx)
 	}
 	w.abort()

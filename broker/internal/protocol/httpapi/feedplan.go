@@ -26,10 +26,9 @@ type feedPlan struct {
 // gatedWriter is the shardWriter of a planned response. feedPlan.mu guards its mutable fields.
 type gatedWriter struct {
 	shardWriter
-	follower *follower
-	sub      *subscription
-	seal     wire.ShardSealed
-	closing  bool // whether the subscription was stopped because the plan no longer needs it
+	sub     *subscription
+	seal    wire.ShardSealed
+	closing bool // whether the subscription was stopped because the plan no longer needs it
 }
 
 // layoutOf returns a stream's layout. It includes added shards that this broker has failed to open.
@@ -124,7 +123,11 @@ func (p *feedPlan) remove(i int, end stream.End) (at wire.Start, finished bool) 
 // closeShard releases a shard that has no more matching records, unless a newer layout needs it again.
 func (f *follower) closeShard(i int, at wire.Start) {
 	f.out.move(i, at) // before another feeder can write to the shard's cursor
+	closing := -1 - i // delays "synced" until it is known whether the shard opens again
+	f.unsynced.add(closing)
+	f.shardSynced(i)
 	f.replan(func(p *feedPlan) { p.reader.Closed(uint32(i)) })
+	f.shardSynced(closing)
 	f.leaveShard()
 }
 
@@ -137,6 +140,7 @@ func (f *follower) adoptLayout(st *stream.Stream) {
 		if !p.reader.Update(layoutOf(st)) {
 			return
 		}
+		f.adoptRanks(p.reader.Layout())
 		for _, w := range p.feeders {
 			if w != nil {
 				p.settle(w)
@@ -155,6 +159,7 @@ func (f *follower) replan(change func(*feedPlan)) {
 	shards := int(p.reader.Shards())
 	for _, o := range p.reader.Open() {
 		f.liveShards.Add(1)
+		f.unsynced.add(int(o.Shard))
 		f.tasks.Go(func() {
 			f.out.addShards(shards)
 			f.openShard(o)

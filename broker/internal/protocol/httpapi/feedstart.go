@@ -23,6 +23,10 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 	deadline := time.Now().Add(startWait)
 	for delays := sleep.Doubling(firstRetry, lastRetry); ; {
 		subs, err := f.trySubscribeAll(countKnown)
+		if errors.Is(err, errReset) {
+			f.resets = true
+			subs, err = f.trySubscribeAll(countKnown)
+		}
 		if !errors.Is(err, errOutdatedLayout) || time.Now().After(deadline) || sleep.For(f.out.ctx, delays.NextBackOff()) != nil {
 			return subs, err
 		}
@@ -45,7 +49,10 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 	if shards > 1 && !f.request.keys.IsZero() {
 		history, historyKnown = f.request.shardHistory(st)
 	}
-	f.readsPages.Store(f.needsLeaderOffsets(history))
+	if err := f.prepareRanks(history); err != nil {
+		return nil, err
+	}
+	f.readsPages.Store(f.looksUp || !f.latestPerKey && f.needsLeaderOffsets(history))
 	subs, errs := make([]*subscription, shards), make([]error, len(openings))
 	for i, o := range openings {
 		f.tasks.Go(func() {
@@ -68,7 +75,11 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 			err = errs[i]
 		}
 	}
-	if err = cmp.Or(err, outdated); err == nil && f.plan != nil {
+	switch err = cmp.Or(err, outdated); {
+	case err != nil:
+	case f.latestPerKey: // a merge would send every record
+		err = f.beginRounds(subs)
+	case f.plan != nil:
 		err = f.orderStored(st, f.rankedLayout(history), subs)
 	}
 	if err != nil {
@@ -79,7 +90,7 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 		}
 		return nil, err
 	}
-	if f.plan != nil {
+	if f.plan != nil && !f.latestPerKey && !f.looksUp { // a reset would find the same holes
 		f.expectHoles(subs)
 	}
 	return subs, nil

@@ -38,7 +38,9 @@ type follower struct {
 	tag         string              // the tag of the response's event ids
 	incarnation string              // Stream.Incarnation when the response began
 	identity    string              // Identity.Incarnation when the response began
-	recreated   bool                // whether the requested position is in an earlier stream with the same name
+	recreated   bool                // whether the requested position is in an earlier stream with the same name, or resets is set
+	resets      bool                // whether a response with latestPerKey cannot continue at the requested position
+	looksUp     bool                // whether the follower only locates a key's value, and never starts
 	restored    bool                // whether the stream was restored from a backup
 	holdsLog    bool                // whether this broker's log is the only one, so that no event id can be ahead of it
 	readsPages  atomic.Bool         // whether page reads depend on the subscriptions' offsets, so that both must use a fed shard
@@ -49,6 +51,8 @@ type follower struct {
 	lastTurn    *historyTurn        // ends with the stored records, which a shard that opens later must follow; may be nil
 	unwatch     func()              // stops watching for added shards; nil if there is no watch
 	liveShards  atomic.Int32        // number of open shards that have not yet reported the stream's deletion
+	unsynced    unsyncedShards      // the shards that delay the "synced" event
+	newest      *newestFilter       // nil unless the response discards a key's older records from other shards
 	tasks       sync.WaitGroup      // feeders and attempts to subscribe
 }
 
@@ -137,8 +141,10 @@ func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, 
 		shape := changeShape{shard, f.tag, *f.keys}
 		sub.Subscription, sub.watch, err = f.request.WatchSource(src, shard, from, shape, shape.encodePage)
 	} else {
-		o := stream.SubscribeOptions{Start: from, Shape: textShape{f.tag}, Seals: f.plan != nil}
-		if f.asJSON {
+		o := stream.SubscribeOptions{Start: from, Shape: textShape{f.tag}, Seals: f.plan != nil, LatestPerKey: f.latestPerKey, Interval: f.interval}
+		if f.latestPerKey {
+			o.Shape = roundShape{shard, f.tag, f.asJSON, f.newest != nil}
+		} else if f.asJSON {
 			o.Shape = jsonShape{shard, f.tag}
 		}
 		sub.Subscription, err = src.SubscribeEvents(shard, o, !f.readsPages.Load())
@@ -147,6 +153,12 @@ func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, 
 		return nil, err
 	}
 	return &sub, nil
+}
+
+// startNotice is the data of the "start" event.
+type startNotice struct {
+	Shards       int  `json:"shards"`
+	LatestPerKey bool `json:"latest_per_key,omitempty"`
 }
 
 // start sends head and the "start" event, and then starts a feeder for each shard. That event's id lets a client resume
@@ -158,6 +170,7 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 		if sub == nil {
 			continue
 		}
+		f.unsynced.add(i)
 		if !sub.missedTombstones {
 			at.horizons[i] = sub.Horizon()
 		}
@@ -166,7 +179,10 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 		}
 	}
 	f.liveShards.Add(int32(len(f.postponed)))
-	head, started := append(head, retryField(0)...), map[string]int{"shards": len(subs)}
+	for _, o := range f.postponed {
+		f.unsynced.add(int(o.Shard))
+	}
+	head, started := append(head, retryField(0)...), startNotice{len(subs), f.latestPerKey}
 	if f.recreated { // repeat the old id, so that a client that is cut off here still learns of the recreation
 		head = f.appendRecreation(appendNotice(head, "start", started, f.id), at)
 	} else {
@@ -213,6 +229,7 @@ func (f *follower) wait() {
 	}
 	f.tasks.Wait()
 	f.out.close()
+	f.newest.release()
 	f.request.close()
 }
 
@@ -231,7 +248,16 @@ func (f *follower) openShard(o shardplan.Opening) {
 		f.out.sendEnd(err)
 		return
 	}
-	f.startFeeder(int(o.Shard), f.expectedStart(o, sub.StartOffset()), sub)
+	i, from := int(o.Shard), f.expectedStart(o, sub.StartOffset())
+	if f.latestPerKey && f.missesChanges(i, from, sub) {
+		if !f.restartLoad(i, sub) {
+			sub.Cancel()
+			f.out.sendEnd(errReset)
+			return
+		}
+		from = wire.StartAt(sub.StartOffset())
+	}
+	f.startFeeder(i, from, sub)
 }
 
 func (f *follower) openPostponed() {
@@ -259,7 +285,10 @@ func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
 	f.reportGap(i, from, sub.StartOffset())
 	f.adoptHorizon(i, sub.StartOffset(), sub.Horizon(), sub.missedTombstones)
 	f.tasks.Add(1)
-	w := &gatedWriter{shardWriter: shardWriter{out: &f.out, index: i, start: sub.StartOffset()}, follower: f, sub: sub}
+	w := &gatedWriter{shardWriter: shardWriter{out: &f.out, index: i, start: sub.StartOffset(), follower: f}, sub: sub}
+	if f.newest != nil {
+		w.ranks = &rankReader{filter: f.newest, shard: uint32(i)}
+	}
 	if i < len(f.turns) && f.turns[i] != nil {
 		w.turn = f.turns[i]
 	} else if f.lastTurn != nil {

@@ -45,7 +45,10 @@ var routes = map[string]map[string]operation{
 		http.MethodPost: {(*handler).readToken, []string{"ttl"}},
 	},
 	streamPath + "/events": {
-		http.MethodGet: {(*handler).events, selectionParams("format", lastEventIDParam, tokenParam)},
+		http.MethodGet: {(*handler).events, selectionParams("format", latestParam, intervalParam, lastEventIDParam, tokenParam)},
+	},
+	streamPath + "/value": {
+		http.MethodGet: {(*handler).streamValue, []string{"key", "key_base64", "format", tokenParam}},
 	},
 	cachePath + "/value": {
 		http.MethodGet:    {(*handler).getValue, []string{"key", tokenParam}},
@@ -75,7 +78,7 @@ func NewHandler(svc *service.Service, keepAlive time.Duration, pacer RedialPacer
 	})
 	mux.HandleFunc("GET "+scriptPath, serveScript)
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		e := newError(wire.CodeNotFound, "", "unknown path; use %s/records or /events, or %s/value or /events", streamPath, cachePath)
+		e := newError(wire.CodeNotFound, "", "unknown path; use %s/records, /events or /value, or %s/value or /events", streamPath, cachePath)
 		e.Retry = wire.RetryFatal
 		WriteError(w, e)
 	})
@@ -96,6 +99,9 @@ func (h *handler) dispatch(w http.ResponseWriter, r *http.Request, methods map[s
 	}
 	for name, values := range query {
 		if !slices.Contains(op.params, name) {
+			if r.PathValue("cache") != "" && (name == latestParam || name == intervalParam) {
+				return invalid("%s applies only to streams; watch a cache with snapshot=true instead", name)
+			}
 			return invalid("unknown query parameter %.32q; supported: %s", name, strings.Join(op.params, ", "))
 		}
 		if len(values) > 1 && !op.repeatable(name) {

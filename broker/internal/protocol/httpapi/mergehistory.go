@@ -122,6 +122,11 @@ func (f *follower) startMerge(subs []*subscription) {
 			f.out.sendEnd(err)
 			return
 		}
+		for i, sub := range subs {
+			if sub != nil {
+				f.shardSynced(i)
+			}
+		}
 		f.lastTurn.reached(0)
 		f.readsPages.Store(false)
 		f.openPostponed()

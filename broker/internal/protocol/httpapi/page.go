@@ -24,6 +24,8 @@ type pageBody struct {
 	Next    uint64    `json:"next"`
 	End     uint64    `json:"end"`
 	Horizon *uint64   `json:"horizon,omitempty"`
+	// Shard is set if the broker selected the shard.
+	Shard *uint32 `json:"shard,omitempty"`
 }
 
 func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Values) error {
@@ -50,9 +52,18 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	if err != nil {
 		return err
 	}
+	var selected *uint32
 	if shards > 1 && !query.Has("shard") && !req.keys.IsZero() {
-		return newError(wire.CodeInvalidRequest, reasonShardRequired,
-			"a page is from one shard, but a key can have records in any of the stream's %d; set shard, or use /events to read all shards", shards)
+		key, single := singleKey(req.keys)
+		if !single || others.Last() != 1 {
+			return newError(wire.CodeInvalidRequest, reasonShardRequired, "a page is from one shard, but a key can have records in any of the stream's %d; "+
+				"set shard, or use /value for a key's current value or /events to read all shards", shards)
+		}
+		current, err := h.lookUp(ctx, req, key, nil)
+		if err != nil {
+			return err
+		}
+		shard, shards, selected = int(current), max(shards, int(current)+1), &current
 	}
 	if shard >= shards {
 		return noSuchShard(shard, shards)
@@ -69,7 +80,7 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	from[0].Horizon = id.horizons.at(0)
 	return req.source.Read(ctx, uint32(shard), from[0], limit, func(p *service.Page) {
 		p.CountSent(len(p.Records))
-		body := pageBody{Records: make([]*record, len(p.Records)), Next: p.Next, End: p.End}
+		body := pageBody{Records: make([]*record, len(p.Records)), Next: p.Next, End: p.End, Shard: selected}
 		if st, err := req.source.Stream(); p.Horizon.Offset() > 0 || err == nil && st.TombstoneLifetime > 0 {
 			body.Horizon = new(p.Horizon.Offset())
 		}

@@ -24,8 +24,8 @@ func (f *follower) identify(st *stream.Stream) error {
 	if f.keys != nil || f.svc.Capabilities.Enabled(capability.EventTags) { // earlier releases reject a stream's id with a tag
 		f.tag = tagOf(current.Incarnation)
 	}
-	// A restore preserves offsets, but it undoes the changes that a watch has seen since the backup.
-	f.recreated = f.id.outdated(current) && (f.keys != nil || !f.restored)
+	// A restore preserves offsets, but it undoes the changes that a watch or a table has seen since the backup.
+	f.recreated = f.resets || f.id.outdated(current) && (f.keys != nil || f.latestPerKey || !f.restored)
 	return nil
 }
 
@@ -90,9 +90,9 @@ func (f *follower) fallback(from wire.Start, e *stream.CursorError) (wire.Start,
 }
 
 // appendRecreation appends a "gap" event for each shard that both the old and the new stream have, or a "reset"
-// event for a whole cache. at is the position in the new stream.
+// event for a whole cache or with latestPerKey. at is the position in the new stream.
 func (f *follower) appendRecreation(dst []byte, at eventID) []byte {
-	if f.keys != nil {
+	if f.keys != nil || f.latestPerKey {
 		return appendNotice(dst, "reset", shardNotice{}, at)
 	}
 	for i, old := range f.id.cursor[:min(len(f.id.cursor), len(at.cursor))] {
@@ -101,13 +101,22 @@ func (f *follower) appendRecreation(dst []byte, at eventID) []byte {
 	return dst
 }
 
-// reportGap sends a "gap" event if shard i starts at another offset than the client expects.
-func (f *follower) reportGap(i int, from wire.Start, start uint64) {
+// continues reports whether the response begins at a position that the client supplied.
+func (f *follower) continues() bool { return len(f.id.cursor) > 0 && !f.recreated }
+
+// findGap returns the position that the client expects in shard i, and whether the shard starts at another.
+func (f *follower) findGap(i int, from wire.Start, start uint64) (expected wire.Start, found bool) {
 	// If the shard was added after the client began to read, the client expects all of its records.
-	if resumed := len(f.id.cursor) > 0 && !f.recreated; from == earliest && resumed {
+	if from == earliest && f.continues() {
 		from = f.firstRecord(i)
 	}
-	if from.Kind != wire.StartOffset || from.Offset == start {
+	return from, from.Kind == wire.StartOffset && from.Offset != start
+}
+
+// reportGap sends a "gap" event if shard i starts at another offset than the client expects.
+func (f *follower) reportGap(i int, from wire.Start, start uint64) {
+	from, found := f.findGap(i, from, start)
+	if !found {
 		return
 	}
 	g := gap{Shard: f.shardAt(i), From: from.Offset, To: start}

@@ -32,6 +32,9 @@ type shardWriter struct {
 	index int
 	start uint64 // the subscription's first offset
 	turn  *historyTurn
+	// follower is nil unless a feeder writes records. ranks is nil unless the events have rank lines.
+	follower *follower
+	ranks    *rankReader
 
 	rewrites bool   // whether the ids of the current write are replaced
 	inEvent  bool   // whether the last write ended inside an event; if so, this writer holds the write lock
@@ -52,7 +55,7 @@ func (s *shardWriter) Write(b []byte) (int, error) {
 // TryWriteAll writes b, which contains whole events, in one non-blocking write, or else returns quic.ErrWouldBlock.
 func (s *shardWriter) TryWriteAll(b []byte) error {
 	w := s.out
-	if !w.tryLock() {
+	if s.ranks != nil || !w.tryLock() { // a newestFilter can end the response, which blocks
 		return quic.ErrWouldBlock
 	}
 	if !w.sink.writable() || w.needsOwnIDs() && len(b)+s.idBytes(b) >= spliceBytes {
@@ -74,7 +77,7 @@ func (s *shardWriter) idBytes(b []byte) int {
 func (s *shardWriter) send(b []byte) (err error) {
 	w := s.out
 	if !s.inEvent {
-		s.rewrites = w.needsOwnIDs()
+		s.rewrites = w.needsOwnIDs() || s.ranks != nil
 	}
 	switch id := finalID(b); {
 	case s.rewrites:
@@ -125,7 +128,16 @@ func (s *shardWriter) rewriteIDs(b []byte) error {
 	}
 	out := buf.B
 	for line := range bytes.Lines(b) {
-		if isID, complete := s.scan(line); !isID {
+		isID, complete := s.scan(line)
+		if s.ranks != nil {
+			if omit, err := s.ranks.read(line); err != nil {
+				w.endLocked(out, err)
+				return err
+			} else if omit {
+				continue
+			}
+		}
+		if !isID {
 			out = append(out, line...)
 		} else if complete {
 			out = append(w.id().append(append(out, idField...)), '\n')
@@ -200,6 +212,13 @@ func (s *shardWriter) Context() context.Context { return s.out.ctx }
 func (s *shardWriter) Preamble() ([]byte, error) {
 	s.turn.await(s.start, s.out.ctx.Done())
 	return nil, nil
+}
+
+// Synced implements egress.Syncer.
+func (s *shardWriter) Synced() {
+	if s.follower != nil {
+		s.follower.shardSynced(s.index)
+	}
 }
 
 // LastFrame implements egress.Framer. It sends nothing, because follower.handleEnd reports the end.

@@ -65,9 +65,11 @@ type socketCall struct {
 	deadline   time.Time // limits Write; zero if there is none
 	subscribed bool      // whether a follower has taken over the response
 
-	credit   atomic.Int64
-	credited chan struct{} // signals added credit; capacity 1
-	promised bool          // whether writable has promised that the next write does not block
+	credit        atomic.Int64
+	credited      chan struct{} // signals added credit; capacity 1
+	defaultCredit bool          // whether the request specified no credit
+	rounds        bool          // whether the subscription has latest_per_key
+	promised      bool          // whether writable has promised that the next write does not block
 }
 
 // socketCallOf returns the WebSocket request that r stands for, or nil if r is an ordinary request.
@@ -78,7 +80,7 @@ func socketCallOf(r *http.Request) *socketCall {
 
 // startCall serves a request on a new goroutine, which takes over the memory reservation of its message.
 func (s *socket) startCall(m *wsapi.Request, size int64) *stream.Error {
-	c := &socketCall{socket: s, out: s.out, id: m.ID, size: size, header: http.Header{}, status: http.StatusOK, credited: make(chan struct{}, 1)}
+	c := &socketCall{socket: s, out: s.out, id: m.ID, size: size, header: http.Header{}, status: http.StatusOK, credited: make(chan struct{}, 1), defaultCredit: m.Credit == 0}
 	c.credit.Store(int64(cmp.Or(m.Credit, wsapi.DefaultCredit)))
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	r, e := c.newRequest(m)
@@ -227,7 +229,9 @@ func (p orderedPlace) Publish(batch *stream.Publish) {
 // follow starts a subscription, which has no goroutine while it is idle.
 func (c *socketCall) follow(f *follower, subs []*subscription) {
 	s := c.socket
-	c.subscribed = true
+	if c.subscribed, c.rounds = true, f.latestPerKey; c.rounds && c.defaultCredit {
+		c.credit.Add(wsapi.RoundCredit - wsapi.DefaultCredit)
+	}
 	context.AfterFunc(c.ctx, f.out.abort)
 	c.land()
 	f.start(c, nil, subs, 0) // the connection has pings instead of keep-alive comments
@@ -272,6 +276,9 @@ func (c *socketCall) awaitCredit(ctx context.Context) error {
 	for timeout := time.After(c.socket.writeTimeout); c.credit.Load() <= 0; {
 		select {
 		case <-c.credited:
+			if c.rounds { // such a subscriber has no backlog, so any progress is enough
+				timeout = time.After(c.socket.writeTimeout)
+			}
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-timeout:

@@ -1,0 +1,18 @@
+package egress
+
+// roundWriteBytes limits the pieces and writes of a subscription with LatestPerKey. Records that a transport has accepted
+// can no longer be replaced by newer ones.
+const roundWriteBytes = 8 << 10
+
+// Syncer is a Writer that reports the end of the history to its client.
+type Syncer interface {
+	// Synced is called once, between two frames, when stream.Subscription.Synced has become true. It may block.
+	Synced()
+}
+
+func (f *feeder) reportSynced() {
+	if s := f.syncer; s != nil && f.partial == nil && f.sub.Synced() {
+		f.syncer = nil
+		s.Synced()
+	}
+}

@@ -1,0 +1,152 @@
+package httpapi
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"sync/atomic"
+
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/rules/shardplan"
+)
+
+const (
+	// A newestFilter may use maxNewestBytes, but at most 1/newestShare of the memory budget. It reserves newestStepBytes at
+	// a time.
+	maxNewestBytes, newestShare, newestStepBytes = 64 << 20, 16, 4 << 10
+
+	// A rank line is an SSE comment that never reaches the client. It has, in base64, a record's offset, its append time and
+	// whether it has a producer time, which take rankFixedBytes, and then its key.
+	rankField      = ':'
+	rankFixedBytes = 18 // a multiple of 3, so that the key can be encoded separately
+
+	reasonTooManyKeys = "too_many_keys"
+)
+
+var errRankLine = errors.New("httpapi: malformed rank line")
+
+func rankLineSize(key []byte) int {
+	return base64.RawStdEncoding.EncodedLen(rankFixedBytes+len(key)) + 2
+}
+
+func appendRankLine(dst []byte, offset uint64, r *wire.Attributes) []byte {
+	var fixed [rankFixedBytes]byte
+	binary.BigEndian.PutUint64(fixed[:], offset)
+	binary.BigEndian.PutUint64(fixed[8:], uint64(r.TimeMicros))
+	if r.HasProducerTime {
+		fixed[16] = 1
+	}
+	dst = base64.RawStdEncoding.AppendEncode(append(dst, rankField), fixed[:])
+	return append(base64.RawStdEncoding.AppendEncode(dst, r.Key), '\n')
+}
+
+func parseRankLine(line []byte) (offset uint64, r wire.Attributes, err error) {
+	b, err := base64.RawStdEncoding.AppendDecode(nil, line[min(1, len(line)):]) // ignores the line feed
+	if err != nil || len(b) < rankFixedBytes {
+		return 0, r, errRankLine
+	}
+	r.Keyed, r.Key, r.TimeMicros, r.HasProducerTime = true, b[rankFixedBytes:], int64(binary.BigEndian.Uint64(b[8:])), b[16] == 1
+	return binary.BigEndian.Uint64(b), r, nil
+}
+
+// newestFilter discards a key's record that arrives after a newer one from another shard. The response's write lock guards
+// it, so that the records reach the client in the order in which they were admitted.
+type newestFilter struct {
+	layout   atomic.Pointer[shardplan.Layout]
+	memory   *memory.Budget
+	keys     shardplan.Newest
+	reserved int64
+}
+
+func (n *newestFilter) admit(shard uint32, offset uint64, r *wire.Attributes) (bool, error) {
+	newest := n.keys.Admit(n.layout.Load(), shard, offset, r)
+	if n.keys.Bytes() <= n.reserved {
+		return newest, nil
+	}
+	if limit := n.memory.Scale(maxNewestBytes, newestShare); n.reserved >= limit {
+		e := newError(wire.CodeLimitExceeded, reasonTooManyKeys, "the stream's publishers choose different shards for a key, and comparing "+
+			"the records of this many keys takes more than %d bytes; select fewer keys with key_prefix, or omit %s", limit, latestParam)
+		e.Retry = wire.RetryFatal
+		return false, e
+	}
+	if err := n.memory.Reserve(memory.Subscriptions, newestStepBytes); err != nil {
+		return false, stream.NoMemory(err)
+	}
+	n.reserved += newestStepBytes
+	return newest, nil
+}
+
+// release frees the memory of a filter, which may be nil, after the response's last write.
+func (n *newestFilter) release() {
+	if n != nil {
+		n.memory.Release(memory.Subscriptions, n.reserved)
+	}
+}
+
+// rankReader applies a newestFilter to the events of one shard.
+type rankReader struct {
+	filter *newestFilter
+	shard  uint32
+
+	midLine bool   // whether the last part ended inside a line
+	rank    []byte // the beginning of the current line, if it is a rank line
+	drops   bool   // whether the current event is discarded
+}
+
+// read takes a line or a part of one, and reports whether the client must not receive it. It fails only between two events.
+func (r *rankReader) read(part []byte) (omit bool, err error) {
+	first, complete := !r.midLine, part[len(part)-1] == '\n'
+	r.midLine = !complete
+	if len(r.rank) == 0 && (!first || part[0] != rankField) {
+		omit = r.drops
+		r.drops = r.drops && (!first || part[0] != '\n')
+		return omit, nil
+	}
+	if len(r.rank) > 0 || !complete {
+		if r.rank = append(r.rank, part...); !complete {
+			return true, nil
+		}
+		part, r.rank = r.rank, nil
+	}
+	offset, record, err := parseRankLine(part)
+	if err != nil {
+		return true, err
+	}
+	newest, err := r.filter.admit(r.shard, offset, &record)
+	r.drops = !newest
+	return true, err
+}
+
+// prepareRanks sets f.newest if the response needs it. It returns errReset if the client has keys, because their ranks are
+// unknown.
+func (f *follower) prepareRanks(history wire.ShardHistory) error {
+	if f.newest = nil; !f.latestPerKey || f.plan == nil {
+		return nil
+	}
+	l := f.rankedLayout(history)
+	switch {
+	case !l.ReordersKeys() && !f.plan.reader.Layout().ReordersKeys():
+	case f.continues():
+		return errReset
+	default:
+		f.newest = &newestFilter{memory: f.svc.Memory}
+		f.newest.layout.Store(&l)
+	}
+	return nil
+}
+
+// adoptRanks passes a newer layout to f.newest, or ends a response that needs a filter and has none. It does not block.
+func (f *follower) adoptRanks(l shardplan.Layout) {
+	switch {
+	case f.newest != nil:
+		if known := f.newest.layout.Load().History; len(known) > len(l.History) {
+			l.History = known
+		}
+		f.newest.layout.Store(&l)
+	case f.latestPerKey && l.ReordersKeys():
+		f.unsynced.add(awaitingReset)
+		f.tasks.Go(func() { f.out.sendEnd(errReset) })
+	}
+}

@@ -1,0 +1,119 @@
+package httpapi
+
+import (
+	"net/url"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/text/parse"
+)
+
+const (
+	latestParam, intervalParam = "latest_per_key", "interval"
+	// roundUnsentBytes limits the kernel's queue for a response with latest_per_key, because its values age there.
+	roundUnsentBytes = 4 << 10
+)
+
+// errReset ends a response with latest_per_key whose client must discard its keys. The last event id stays before the
+// cause, so the next request finds that cause again and begins with a "reset" event.
+var errReset error = newError(wire.CodeShardUnavailable, "reset", "the current values must be sent again; resume from the last event id")
+
+func parseRounds(query url.Values) (latestPerKey bool, interval time.Duration, err error) {
+	text := query.Get(latestParam)
+	if latestPerKey = text == "true"; !latestPerKey && text != "false" && query.Has(latestParam) {
+		return false, 0, invalid("%s %.32q: must be true or false", latestParam, text)
+	}
+	if !query.Has(intervalParam) {
+		return latestPerKey, 0, nil
+	}
+	if !latestPerKey {
+		return false, 0, invalid("%s requires %s=true", intervalParam, latestParam)
+	}
+	text = query.Get(intervalParam)
+	if interval, err = parse.Duration(text); err != nil || interval < 0 || interval > wire.MaxRoundInterval {
+		return false, 0, invalid("%s %.32q: must be a duration with a unit, such as 250ms, of at most %v", intervalParam, text, wire.MaxRoundInterval)
+	}
+	return true, (interval + time.Millisecond - 1).Truncate(time.Millisecond), nil
+}
+
+// roundShape is the stream.Shape of a response with latest_per_key.
+type roundShape struct {
+	shard  uint32
+	tag    string
+	asJSON bool
+	ranked bool // whether a rank line precedes each event that has a key
+}
+
+func (s roundShape) Append(dst []byte, f *stream.Frame) (_ []byte, err error) {
+	if f.Records.Count == 0 {
+		if f.Skipped == 0 { // the last id is already the round's end
+			return dst, nil
+		}
+		return appendProgress(dst, f.Base, s.tag), nil
+	}
+	for r := range f.All() {
+		if s.ranked && r.Keyed {
+			dst = appendRankLine(dst, r.Offset, &r.Attributes)
+		}
+		switch {
+		case s.asJSON:
+			if dst, err = (jsonShape{s.shard, s.tag}).appendEvent(dst, &r); err != nil {
+				return nil, err
+			}
+		case r.Keyed && r.Null:
+			dst = appendID(append(dst, "event: tombstone\ndata: {}\n"...), r.Offset+1, s.tag)
+		default:
+			dst = textShape{s.tag}.appendEvent(dst, &r)
+		}
+	}
+	return dst, nil
+}
+
+func (s roundShape) EncodedSize(r stream.Record) (size int) {
+	if s.ranked {
+		size = rankLineSize(r.Key)
+	}
+	if s.asJSON {
+		return size + jsonShape{}.EncodedSize(r)
+	}
+	return size + textShape{}.EncodedSize(r)
+}
+
+// missesChanges reports whether a response without latest_per_key would send a "gap" event before sub's records.
+func (f *follower) missesChanges(i int, from wire.Start, sub *subscription) bool {
+	_, found := f.findGap(i, from, sub.StartOffset())
+	return found || sub.missedTombstones
+}
+
+// beginRounds returns errReset if the client's keys cannot be brought up to date. Otherwise it moves f.from to the
+// subscriptions' starts, because a client without keys misses nothing.
+func (f *follower) beginRounds(subs []*subscription) error {
+	for i, sub := range subs {
+		if sub == nil {
+			continue
+		}
+		if f.continues() && f.missesChanges(i, f.from[i], sub) {
+			return errReset
+		}
+		f.from[i], sub.missedTombstones = wire.StartAt(sub.StartOffset()), false
+	}
+	return nil
+}
+
+// restartLoad moves shard i to the start of sub if the client has yet to receive any of the shard's current values, and
+// reports whether it did. Retention that continually removes the oldest records would otherwise cause one reset after another.
+func (f *follower) restartLoad(i int, sub *subscription) bool {
+	w := &f.out
+	if f.continues() || f.others != earliest || i >= len(f.from) || !f.unsynced.has(i) || !w.lock() {
+		return false
+	}
+	defer w.unlock()
+	if w.cursor[i] != f.from[i] {
+		return false
+	}
+	f.from[i], sub.missedTombstones = wire.StartAt(sub.StartOffset()), false
+	w.cursor[i] = f.from[i]
+	w.setHorizon(i, sub.Horizon())
+	return true
+}
