@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"strconv"
 	"time"
 
 	"felix.dev/felix/client"
@@ -16,6 +17,7 @@ const minRecordSize = 8
 // publisher publishes numbered records one batch at a time. It resends records that fail with a retryable error.
 type publisher struct {
 	records, size int
+	keys          int // if not 0, the records update this many keys in turn
 	logf          func(format string, args ...any)
 
 	elapsed     time.Duration
@@ -57,7 +59,11 @@ func (p *publisher) publishBatch(ctx context.Context, pub *client.Publisher, num
 	pending := make([]*client.Pending, len(numbers))
 	for i, n := range numbers {
 		binary.BigEndian.PutUint64(payload, uint64(n))
-		if pending[i], err = pub.Publish(ctx, client.Message{Payload: payload}); err != nil {
+		m := client.Message{Payload: payload}
+		if p.keys > 0 {
+			m.Key = strconv.AppendInt(nil, int64(n%p.keys), 10)
+		}
+		if pending[i], err = pub.Publish(ctx, m); err != nil {
 			return nil, err
 		}
 	}

@@ -44,6 +44,10 @@ type ReaderResult struct {
 	Gaps     uint64 `json:"gaps"`    // number of offsets that the subscriber missed
 	Repeats  uint64 `json:"repeats"` // number of offsets or records received more than once
 	Lagged   []Lag  `json:"lagged,omitempty"`
+	// Keys is the number of keys if the subscriber read only their latest records. CurrentKeys of them ended with
+	// their last published value.
+	Keys        int `json:"keys,omitempty"`
+	CurrentKeys int `json:"current_keys,omitempty"`
 }
 
 // Lag describes the disconnection of a slow subscriber.
@@ -66,7 +70,7 @@ type Claim struct {
 }
 
 func (r *ReaderResult) complete() bool {
-	return r.Received == r.Expected && r.Gaps == 0 && r.Repeats == 0
+	return (r.Received == r.Expected || r.Keys > 0) && r.CurrentKeys == r.Keys && r.Gaps == 0 && r.Repeats == 0
 }
 
 // Broken returns the descriptions of the failed checks.
@@ -88,6 +92,13 @@ func (r *Result) check() {
 	healthy, stalled := r.Readers[:len(r.Readers)-1], r.Readers[len(r.Readers)-1]
 	for _, h := range healthy {
 		claim(h.complete() && len(h.Lagged) == 0, "%s received every record once, in order, and was never disconnected", h.Name)
+	}
+	if r.Policy == latestPerKey {
+		claim(stalled.complete(), "the stalled subscriber received its records in order, and ended with every key's current value")
+		claim(stalled.Received < stalled.Expected, "the stalled subscriber skipped values that had been replaced")
+		claim(len(stalled.Lagged) == 0, "the stalled subscriber was never disconnected")
+		claim(r.Publisher.Refused == 0, "no publish was rejected")
+		return
 	}
 	claim(stalled.complete(), "the stalled subscriber eventually received every record once, in order")
 

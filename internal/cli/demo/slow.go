@@ -39,9 +39,16 @@ const (
 	recordsBeforeStall = 32
 )
 
-// Policies returns the overflow policies in display order.
+// latestPerKey names the run in which the stalled subscriber sets client.SubscribeConfig.LatestPerKey. Its stream has
+// the policy DropNew, and its records update tableKeys keys in turn.
+const (
+	latestPerKey = "LatestPerKey"
+	tableKeys    = 2 * recordsBeforeStall
+)
+
+// Policies returns the overflow policies and the run with the latest record of each key, in display order.
 func Policies() []string {
-	return []string{string(catalog.DropNew), string(catalog.CatchUp), string(catalog.Block)}
+	return []string{string(catalog.DropNew), string(catalog.CatchUp), string(catalog.Block), latestPerKey}
 }
 
 // SlowConfig configures SlowConsumer. A zero field selects its default.
@@ -135,9 +142,13 @@ func runPolicy(ctx context.Context, l *localBroker, cfg SlowConfig, policy strin
 	ctx, cancel := context.WithTimeout(ctx, cfg.Within)
 	defer cancel()
 	name := admin.Name{Tenant: tenant, Namespace: namespace, Stream: "slow-" + policy}
+	onFull, keys := policy, 0
+	if policy == latestPerKey {
+		onFull, keys = string(catalog.DropNew), tableKeys
+	}
 	_, _, err = l.Admin().CreateStream(ctx, admin.StreamSpec{
 		Name: name, Durability: string(catalog.Durable), TailBytes: tailBytes,
-		Queue: admin.Queue{Entries: queueBatches, Bytes: queueBytes, OnFull: policy},
+		Queue: admin.Queue{Entries: queueBatches, Bytes: queueBytes, OnFull: onFull},
 	}, "")
 	if err != nil {
 		return r, err
@@ -163,6 +174,9 @@ func runPolicy(ctx context.Context, l *localBroker, cfg SlowConfig, policy strin
 		{name: "stalled subscriber", client: slow, stallAfter: recordsBeforeStall, stalled: make(chan struct{}), release: make(chan struct{})},
 	}
 	stalled := readers[2]
+	if keys > 0 {
+		stalled.values = map[string]uint64{}
+	}
 	for _, rd := range readers {
 		rd.stream, rd.want, rd.seen = stream, uint64(cfg.Records), make([]bool, cfg.Records)
 		if err := rd.subscribe(ctx, client.Latest()); err != nil {
@@ -181,7 +195,7 @@ func runPolicy(ctx context.Context, l *localBroker, cfg SlowConfig, policy strin
 			return nil
 		})
 	}
-	p := publisher{records: cfg.Records, size: cfg.Size, logf: cfg.Say}
+	p := publisher{records: cfg.Records, size: cfg.Size, keys: keys, logf: cfg.Say}
 	group.Go(func() error {
 		if err := p.run(ctx, fast, stream); err != nil {
 			return fmt.Errorf("publisher: %w", err)

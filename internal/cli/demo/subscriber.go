@@ -23,6 +23,9 @@ type subscriber struct {
 	stalled    chan struct{}
 	release    chan struct{}
 
+	// values is the record number of each key. If it is not nil, the subscriber reads only each key's latest record.
+	values map[string]uint64
+
 	sub        *client.Subscription
 	next       uint64 // next expected offset
 	seen       []bool // whether each record has arrived, indexed by record number
@@ -33,8 +36,9 @@ type subscriber struct {
 }
 
 func (r *subscriber) subscribe(ctx context.Context, from client.Start) error {
+	latest := r.values != nil
 	// Without NoReconnect, the client would resubscribe automatically and hide the disconnection.
-	sub, err := r.client.Subscribe(ctx, r.stream, client.SubscribeConfig{Start: from, NoReconnect: true})
+	sub, err := r.client.Subscribe(ctx, r.stream, client.SubscribeConfig{Start: from, NoReconnect: true, LatestPerKey: latest, Metadata: latest})
 	if err != nil {
 		return err
 	}
@@ -47,8 +51,15 @@ func (r *subscriber) subscribe(ctx context.Context, from client.Start) error {
 
 func (r *subscriber) close() { _ = r.sub.Close() } // Close never fails
 
+func (r *subscriber) done() bool {
+	if r.values != nil { // nothing replaces the last record
+		return r.seen[r.want-1]
+	}
+	return r.received == r.want
+}
+
 func (r *subscriber) run(ctx context.Context) error {
-	for r.received < r.want {
+	for !r.done() {
 		if r.stallAfter > 0 && r.received == r.stallAfter && len(r.lagged) == 0 {
 			close(r.stalled)
 			select {
@@ -82,6 +93,8 @@ func (r *subscriber) countEvent(e client.Event) error {
 	switch {
 	case !e.HasOffset:
 		return errors.New("received a record without an offset")
+	case r.values != nil && e.Offset >= r.next: // the offsets of replaced records are skipped, not missed
+		r.gaps += e.Gap
 	case e.Offset > r.next:
 		r.gaps += e.Offset - r.next
 	case e.Offset < r.next:
@@ -98,9 +111,21 @@ func (r *subscriber) countEvent(e client.Event) error {
 	}
 	r.seen[number] = true
 	r.received++
+	if r.values != nil {
+		r.values[string(e.Metadata.Key)] = number
+	}
 	return nil
 }
 
 func (r *subscriber) result() ReaderResult {
-	return ReaderResult{Name: r.name, Received: r.received, Expected: r.want, Gaps: r.gaps, Repeats: r.duplicates, Lagged: r.lagged}
+	result := ReaderResult{Name: r.name, Received: r.received, Expected: r.want, Gaps: r.gaps, Repeats: r.duplicates, Lagged: r.lagged}
+	if r.values != nil {
+		result.Keys = tableKeys
+	}
+	for _, number := range r.values {
+		if number+tableKeys >= r.want {
+			result.CurrentKeys++
+		}
+	}
+	return result
 }

@@ -57,6 +57,12 @@ func resultTable(results []Result, paint Paint) string {
 		stalled := r.Readers[len(r.Readers)-1]
 		return lastLag(r, func(l Lag) uint64 { return stalled.Received - l.ReadBefore })
 	})
+	row("  current keys", func(r *Result) string {
+		if stalled := r.Readers[len(r.Readers)-1]; stalled.Keys > 0 {
+			return fmt.Sprintf("%d of %d", stalled.CurrentKeys, stalled.Keys)
+		}
+		return "-"
+	})
 	row("  state while stalled", func(r *Result) string { return r.Seen.State })
 	row("  lag while stalled", func(r *Result) string { return fmt.Sprint(r.Seen.LagRecords) })
 	row("checks passed", func(r *Result) string {

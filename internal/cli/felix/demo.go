@@ -60,12 +60,15 @@ to fill all flow-control windows and buffers.
   CatchUp   the stalled subscriber stays connected and later catches up from the log
   Block     the publisher blocks until a timeout disconnects the stalled subscriber
 
+A last run, LatestPerKey, uses DropNew, but the stalled subscriber asks only for the latest record of each key. It stays
+connected, skips the values that were replaced, and ends with every key's current value.
+
 The demo verifies each guarantee and exits with status 1 if a check fails.`,
 		Example: "  felix demo slow-consumer\n  felix demo slow-consumer --policy Block\n  felix demo slow-consumer --records 20000 --size 8192 -o json",
 		Args:    checkArgs(cobra.NoArgs),
 	}
 	policy := newEnumFlag(append([]string{"all"}, demo.Policies()...)...)
-	policy.register(cmd, "policy", "", "overflow policy to run")
+	policy.register(cmd, "policy", "", "overflow policy to run, or LatestPerKey")
 	output := newEnumFlag("table", "json", "yaml")
 	output.register(cmd, "output", "o", "output format")
 	f := cmd.Flags()
