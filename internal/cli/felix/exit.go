@@ -205,6 +205,9 @@ func withoutOffsetAdvice(err error) string {
 
 // continueAdvice returns how to continue the subscription that err ended at the given offset.
 func continueAdvice(err error, offset uint64) string {
+	if e, ok := errors.AsType[checkpointError](err); ok && e.file != "" {
+		return "run the command again to continue from " + e.file
+	}
 	if e, ok := errors.AsType[shardPositionsError](err); ok {
 		return "run one command for each shard, with " + strings.Join(e.flags, ", ")
 	}
@@ -230,6 +233,7 @@ func remedy(err error) string {
 		lagged      *client.LaggedError
 		cursor      *client.CursorError
 		resuming    resumeCursorError
+		saved       checkpointError
 		certificate x509.UnknownAuthorityError
 		hostname    x509.HostnameError
 		network     net.Error
@@ -256,6 +260,8 @@ func remedy(err error) string {
 		return "check the host name"
 	case errors.As(err, new(cacheError)) && cacheRemedy(err) != "":
 		return cacheRemedy(err)
+	case errors.As(err, &saved) && (errors.As(err, &cursor) || errors.Is(err, client.ErrStreamRecreated)):
+		return saved.restartAdvice()
 	case errors.Is(err, client.ErrStreamRecreated):
 		return "use --from earliest to read the new stream"
 	case errors.As(err, &resuming):

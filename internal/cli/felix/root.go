@@ -68,7 +68,7 @@ the offset to resume from.`,
 			root.AddCommand(c)
 		}
 	}
-	in("records", a.pubCommand(), a.subCommand(), a.consumerGroupCommand(), a.cacheCommand())
+	in("records", a.pubCommand(), a.subCommand(), a.getCommand(), a.consumerGroupCommand(), a.cacheCommand())
 	in("look", a.subsCommand(), a.inspectCommand(), a.exportCommand(), a.contextCommand())
 	in("broker", a.serveCommand(), a.clusterCommand(), a.streamCommand(), a.backupCommand(), a.mirrorCommand(), a.postgresCommand(), a.tokenCommand())
 	in("try", a.devClusterCommand(), a.demoCommand(), asParent(bench.NewCommand()))

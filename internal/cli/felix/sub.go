@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,6 +31,12 @@ type subOptions struct {
 	skipLost bool
 	quiet    bool
 
+	latestPerKey bool
+	interval     time.Duration
+
+	checkpointPath string
+	checkpoint     client.Checkpoint // if set, it replaces the start position
+
 	resumeTimeout time.Duration // 0 selects the client's default
 	unsharded     bool          // whether the broker predates sharding
 
@@ -54,6 +61,10 @@ After a lost connection or a slow-subscriber disconnect, the subscription resume
 offset and prints a notice to standard error. It gives up after --resume-timeout. With --group or --device only a
 permanent error ends it.
 
+` + latestPerKeyHelp + `
+
+` + checkpointHelp + `
+
 With --group, a record is acknowledged once it is printed, even if the next program in a pipe never reads it. To process
 records safely, give a COMMAND. It runs once for each record, without a shell, with the payload on standard input and
 the metadata in FELIX_RECORD_* variables. Exit status 0 acknowledges the record, and any other status retries it
@@ -71,6 +82,8 @@ Output formats:
   felix sub orders --group billing -- ./bill.sh       # acknowledge only if the script succeeds
   felix sub orders --since 10m
   felix sub inbox --key ann --last 20                 # one key's last records, then new ones
+  felix sub prices --latest-per-key                   # current values, then changes
+  felix sub orders --checkpoint orders.pos            # continue where the last run stopped
   felix sub orders --device                           # outlast network outages
   felix sub orders --from 1200 --count 10 -o json
   felix sub orders --from earliest --to-end > all.txt # export and exit`,
@@ -84,10 +97,13 @@ Output formats:
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
 	f := cmd.Flags()
-	from := f.String("from", "latest", "start position: latest, earliest or an offset")
+	from := f.String("from", "latest", "start position: latest, earliest, an offset, or the position in the summary of --to-end")
 	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
 	f.Uint32Var(&o.last, "last", 0, "start at the last N records of each shard, or of a single --key across its shards, at most 10000")
 	parseKeys := addKeyFilterFlags(f)
+	f.BoolVar(&o.latestPerKey, "latest-per-key", false, "print only the latest record of each key; starts at earliest by default")
+	f.DurationVar(&o.interval, "interval", 0, "with --latest-per-key, print a shard's changes at most this often (default no delay)")
+	f.StringVar(&o.checkpointPath, "checkpoint", "", "save the position in this `file`, and continue from it if it exists")
 	f.StringVar(&o.group, "group", "", "share the records with this consumer group, and acknowledge each after printing it or after COMMAND succeeds")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
 	output := newEnumFlag("text", "json", "raw")
@@ -133,6 +149,15 @@ Output formats:
 		if err := checkGroupFlags(f, o.group); err != nil {
 			return err
 		}
+		if err := o.applyLatestFlags(f); err != nil {
+			return err
+		}
+		if f.Changed("checkpoint") && (o.checkpointPath == "" || o.checkpointPath == "-") {
+			return usagef("--checkpoint requires the name of a file")
+		}
+		if o.checkpointPath, err = parse.Path(o.checkpointPath); err != nil {
+			return err
+		}
 		o.command = args[1:]
 		if err := checkRecordCommand(f, o); err != nil {
 			return err
@@ -146,6 +171,9 @@ Output formats:
 		o.output = output.value
 		if *asJSON {
 			o.output = "json"
+		}
+		if o.shard >= 0 && strings.Contains(o.checkpoint.String(), ",") {
+			return usagef("--from %s is a position in several shards, so it cannot be combined with --shard", o.checkpoint)
 		}
 		if o.timeout < 0 || o.shard < -1 {
 			return usagef("--timeout and --shard cannot be negative")
@@ -186,6 +214,15 @@ func (o *subOptions) positions() []uint64 {
 
 func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) error {
 	r := newSubRun(a, stream, o)
+	if o.checkpointPath != "" {
+		if err := r.openCheckpoint(); err != nil {
+			return err
+		}
+		defer r.file.close()
+	}
+	if out := outputFile(a.env.Stdout); out != nil && o.latestPerKey && !o.toEnd {
+		shrinkPipe(out)
+	}
 	wait := !o.noResume && a.resumesForever(o.resumeTimeout)
 	c, shards, err := r.connect(ctx, wait)
 	if c == nil && wait && !o.toEnd && errors.Is(ctx.Err(), context.Canceled) {
@@ -203,7 +240,7 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 		err = r.run(ctx, c, uint32(len(shards)))
 	}
 	r.finish()
-	err = explainResumeTimeout(a.explainLateAuthError(err))
+	err = explainResumeTimeout(a.explainLateAuthError(r.withCheckpoint(err)))
 	if err == nil || r.received > 0 {
 		r.notice("%s", r.summary())
 	}

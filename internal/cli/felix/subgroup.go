@@ -25,10 +25,10 @@ func checkGroupFlags(f *pflag.FlagSet, name string) error {
 	if name == "" {
 		return usagef("--group requires a name")
 	}
-	for _, flag := range []string{"from", "since", "last", "key", "key-prefix", "key-base64", "key-prefix-base64", "shard", "to-end", "no-resume", "skip-lost"} {
+	for _, flag := range []string{"from", "since", "last", "key", "key-prefix", "key-base64", "key-prefix-base64", "shard", "to-end", "no-resume", "skip-lost", "latest-per-key", "checkpoint"} {
 		switch {
 		case !f.Changed(flag):
-		case flag == "from", flag == "since", flag == "last":
+		case flag == "from", flag == "since", flag == "last", flag == "checkpoint":
 			return usagef("--%s cannot be used with --group, which reads from the group's position; see 'felix group seek'", flag)
 		default:
 			return usagef("--%s cannot be used with --group, which shares all records of all shards between its consumers", flag)

@@ -12,6 +12,15 @@ import (
 
 // setFrom applies --from. An offset without a horizon means that an earlier command may have printed any record before it.
 func (o *subOptions) setFrom(text string) (err error) {
+	text = strings.TrimSpace(text)
+	if isStreamPosition(text) {
+		at, err := client.ParseCheckpoint(text)
+		if err != nil {
+			return usagef("--from: %w", err)
+		}
+		o.continueAt(at)
+		return nil
+	}
 	start, suffix, hasHorizon := strings.Cut(text, "~")
 	if o.from, err = parseStart(start); err != nil {
 		return err
@@ -27,6 +36,12 @@ func (o *subOptions) setFrom(text string) (err error) {
 		o.from = client.Resume(positions[0], o.horizons[0])
 	}
 	return nil
+}
+
+// isStreamPosition reports whether --from reads text as a client.Checkpoint. A comma alone is not enough, because
+// 1,000 is more likely a mistyped offset than the positions of two shards.
+func isStreamPosition(text string) bool {
+	return strings.Contains(text, "@") || strings.Contains(text, ",") && strings.Contains(text, "~")
 }
 
 // formatPosition returns the value of --from that continues at offset.

@@ -46,6 +46,12 @@ type subRun struct {
 	endReason string                    // the reason that reading ended, for error messages
 	horizons  map[uint32]client.Horizon // by shard, when reading ended
 
+	file         *checkpointFile   // nil without --checkpoint
+	position     client.Checkpoint // where --to-end stopped, if the stream has several shards
+	pauses       pauser
+	synced       atomic.Bool // whether the subscription has returned the current values of --latest-per-key
+	syncReported bool
+
 	end     context.CancelCauseFunc // stops reading; set by run
 	retries retryNotices
 	sharded atomic.Bool   // whether the stream is known to have several shards; if not, notices omit "on shard 0"
@@ -71,6 +77,9 @@ func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
 	r := &subRun{
 		stream: stream, opts: o, app: a, next: map[uint32]uint64{}, live: map[uint32]uint64{},
 		out: term.NewBuffered(a.env.Stdout), printer: newPrinter(o.output), horizons: map[uint32]client.Horizon{},
+	}
+	if o.latestPerKey && o.output == "text" {
+		r.printer = changePrinter{}
 	}
 	r.retries.print = r.notice
 	return r
@@ -109,8 +118,15 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards uint32) error
 	}
 	defer func() { _ = all.Close() }() // Close never fails
 	r.subscribed()
-	err = r.classifyEnd(ctx, r.readStream(ctx, all))
+	err = r.classifyEnd(ctx, r.read(ctx, streamSource{all, r}))
 	positions := all.Positions()
+	if err == nil && r.opts.toEnd {
+		if len(positions) == 1 {
+			r.next[0] = positions[0]
+		} else {
+			r.position = all.Checkpoint()
+		}
+	}
 	for shard, h := range all.Horizons() {
 		r.horizons[uint32(shard)] = h
 	}
@@ -125,7 +141,12 @@ func (r *subRun) runShard(ctx context.Context, c *client.Client, shard uint32) e
 	defer func() { _ = s.Close() }() // Close never fails
 	r.shardOpened(shard, s.StartOffset(), s.LiveOffset())
 	r.subscribed()
-	err = r.classifyEnd(ctx, r.explainReadError(r.readShard(ctx, c, s), shard))
+	err = r.classifyEnd(ctx, r.read(ctx, &shardSource{sub: s, run: r}))
+	if err == nil && r.opts.toEnd && s.HasOffsets() {
+		if r.next[shard] = s.Position(); !r.opts.latestPerKey { // a batch can extend past the end
+			r.next[shard] = min(s.Position(), s.LiveOffset())
+		}
+	}
 	r.horizons[shard] = s.Horizon()
 	return withHorizon(err, s.Horizon())
 }
@@ -178,7 +199,9 @@ func (r *subRun) streamConfig(shards uint32) client.StreamConfig {
 	cfg := client.StreamConfig{
 		SubscribeConfig: r.subscribeConfig(0), Positions: r.opts.positions(), Horizons: r.opts.horizons, ToEnd: r.opts.toEnd,
 		ConfigureShard: func(cfg *client.SubscribeConfig) { *cfg = r.subscribeConfig(cfg.Shard) },
+		OnSynced:       r.markSynced,
 		OnShardOpened: func(shard uint32, start, live uint64) {
+			r.advanced()
 			if first := r.shardOpened(shard, start, live); first && shard >= shards {
 				r.sharded.Store(true)
 				r.notice("shard %d was added; reading from offset %d", shard, start)
@@ -188,7 +211,7 @@ func (r *subRun) streamConfig(shards uint32) client.StreamConfig {
 			fmt.Fprintf(r.app.env.Stderr, "# warning: new shards will not be read: %s\n", oneLine(err))
 		},
 	}
-	if cfg.Positions != nil {
+	if cfg.Checkpoint = r.opts.checkpoint; cfg.Positions != nil {
 		cfg.Start = client.Latest()
 	}
 	if r.opts.since != nil {
@@ -247,10 +270,19 @@ func (r *subRun) subscribe(ctx context.Context, c *client.Client, shard uint32) 
 			return nil, err
 		}
 	}
-	if r.opts.since != nil {
-		return c.SubscribeSince(ctx, r.stream, *r.opts.since, r.subscribeConfig(shard))
+	cfg := r.subscribeConfig(shard)
+	cfg.Checkpoint = r.opts.checkpoint
+	cfg.OnRound = func(uint64) {
+		r.advanced()
+		r.markSynced()
 	}
-	return c.Subscribe(ctx, r.stream, r.subscribeConfig(shard))
+	if r.opts.toEnd && !r.opts.latestPerKey { // the read would wait for a match after the end
+		cfg.OnPosition = func(uint64) { r.pauses.now() }
+	}
+	if r.opts.since != nil {
+		return c.SubscribeSince(ctx, r.stream, *r.opts.since, cfg)
+	}
+	return c.Subscribe(ctx, r.stream, cfg)
 }
 
 func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
@@ -261,7 +293,9 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 		return fmt.Sprintf(" on shard %d", shard)
 	}
 	return client.SubscribeConfig{
-		Keys: r.opts.keys, Metadata: r.opts.output == "json",
+		Keys: r.opts.keys, Metadata: r.opts.output == "json" || r.opts.latestPerKey,
+		LatestPerKey: r.opts.latestPerKey, Interval: r.opts.interval,
+		OnPosition: func(uint64) { r.advanced() }, OnRound: func(uint64) { r.advanced() },
 		Start: r.opts.from, Shard: shard, NoReconnect: r.opts.noResume, SkipLost: r.opts.skipLost,
 		ResumeTimeout: r.opts.resumeTimeout, OnResumeError: r.retries.failed,
 		OnRetry: func(err error) {
@@ -301,7 +335,7 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 func (r *subRun) shardOpened(shard uint32, start, live uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.progress == nil && live > start && r.opts.keys.IsZero() {
+	if r.progress == nil && live > start && r.opts.keys.IsZero() && !r.opts.latestPerKey {
 		r.historyRemaining += live - start
 		r.historyInexact = r.historyInexact || seglog.MayHaveGap(start, live)
 	}
@@ -326,51 +360,6 @@ func (r *subRun) subscribed() {
 	}
 }
 
-func (r *subRun) readStream(ctx context.Context, all *client.StreamSubscription) error {
-	for {
-		batch, err := all.NextBatch(ctx)
-		if e, ok := errors.AsType[*client.ShardError](err); ok {
-			return r.explainReadError(e.Err, e.Shard)
-		}
-		if errors.Is(err, client.ErrEndReached) {
-			return nil
-		}
-		if err == nil {
-			err = r.printBatch(batch.Shard, batch.Events)
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-func (r *subRun) readShard(ctx context.Context, c *client.Client, s *client.Subscription) error {
-	if r.opts.toEnd && !r.opts.keys.IsZero() { // NextBatch would wait for a match after the end
-		for batch, err := range c.MergeHistory(ctx, r.stream, []*client.Subscription{s}) {
-			if err == nil {
-				err = r.printBatch(batch.Shard, batch.Events)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	live := s.LiveOffset()
-	for !r.opts.toEnd || s.HasOffsets() && s.Position() < live {
-		events, err := s.NextBatch(ctx)
-		if err != nil {
-			return err
-		}
-		if r.opts.toEnd {
-			events = eventsBefore(events, live)
-		}
-		if err := r.printBatch(s.Shard(), events); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // explainReadError adds the shard, and the flags that continue after a position that the shard no longer has.
 func (r *subRun) explainReadError(err error, shard uint32) error {
 	cursor, ok := errors.AsType[*client.CursorError](err)
@@ -385,15 +374,6 @@ func (r *subRun) explainReadError(err error, shard uint32) error {
 		e.shardFlag = fmt.Sprintf(" --shard %d", shard)
 	}
 	return e
-}
-
-func eventsBefore(events []client.Event, end uint64) []client.Event {
-	for i, e := range events {
-		if e.HasOffset && e.Offset >= end {
-			return events[:i]
-		}
-	}
-	return events
 }
 
 // printBatch prints a batch and flushes standard output, so that a downstream process receives it immediately.
@@ -461,6 +441,9 @@ func (r *subRun) summary() string {
 	}
 	if gaps := r.gaps.Load(); gaps > 0 {
 		fmt.Fprintf(&b, ", %s missing", term.Plural(gaps, "record"))
+	}
+	if isStreamPosition(r.position.String()) {
+		fmt.Fprintf(&b, ", continue with --from %s", r.position)
 	}
 	return b.String()
 }
