@@ -86,5 +86,8 @@ func (s *Subscription) Continuation() (o SubscribeOptions, sent wire.ShardSealed
 	if s.keys != nil {
 		o.Skipped = o.Start.Offset - s.keys.written.recordsEnd
 	}
+	if s.rounds != nil && s.rounds.open { // the records that supersede the omitted ones are still due
+		o.Live = s.rounds.minEnd
+	}
 	return o, s.sentSeal
 }

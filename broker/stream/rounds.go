@@ -8,6 +8,10 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
+// maxReclaims is the number of versions that a round can lose. It then reads the shard itself, because each new version
+// moves its end.
+const maxReclaims = 2
+
 // roundCursor is the state of a subscription with SubscribeOptions.LatestPerKey, in addition to its keyCursor.
 //
 // A round sends the last record of each key between the cursor and a fixed end, and then a position notice. An omitted
@@ -23,6 +27,7 @@ type roundCursor struct {
 	minEnd   uint64   // the round may not end below it
 	pinned   *version // the round's records, or nil
 	scanning bool     // whether the round has read the shard itself
+	reclaims int      // the versions that the view has taken from the round
 	tick     uint64   // pacer.tick at the start of the round
 	seen     uint64   // pacer.version when the view was last read
 	fills    uint64   // fillState.completed when the shard accepted the subscription's horizon
@@ -87,7 +92,7 @@ func (r *roundCursor) unpin() {
 // endRound is called when the round's position notice has been written.
 func (r *roundCursor) endRound() {
 	r.unpin()
-	r.open, r.scanning = false, false
+	r.open, r.scanning, r.reclaims = false, false, 0
 	r.synced.Store(true)
 }
 
@@ -104,8 +109,9 @@ func (r *roundCursor) backlog(next uint64) uint64 {
 	return v.shard.Between(next, max(end, next))
 }
 
-// selectSource starts a round if one is due, and decides where it continues.
-func (s *Subscription) selectSource() roundSource {
+// selectSource starts a round if one is due, and decides where it continues. The subscriber of a deleted stream
+// waits for nothing.
+func (s *Subscription) selectSource(deleted bool) roundSource {
 	r, next := s.rounds, s.next.Load()
 	if r.pinned != nil {
 		return fromVersion
@@ -113,8 +119,7 @@ func (s *Subscription) selectSource() roundSource {
 	if r.scanning && (s.keys.unwritten() || next >= r.minEnd) {
 		return fromShard
 	}
-	v, deleted := r.view, s.Stopped() == EndDeleted // the subscriber of a deleted stream waits for nothing
-	expired := s.shard.expiredBefore.Load()
+	v, expired := r.view, s.shard.expiredBefore.Load()
 	v.mu.Lock()
 	r.seen = r.pacer.version.Load()
 	if !r.open {
@@ -133,6 +138,7 @@ func (s *Subscription) selectSource() roundSource {
 	needed, horizon := max(r.minEnd, v.minEnd), max(next, s.Horizon().Offset())
 	source, behind := fromShard, false
 	switch {
+	case r.reclaims >= maxReclaims:
 	case next >= v.coveredFrom && horizon < v.fill.horizon && r.fills != v.fill.completed:
 	case next >= v.coveredFrom && v.end >= needed:
 		source, r.pinned = fromVersion, v.pin()
@@ -161,7 +167,8 @@ func (s *Subscription) selectSource() roundSource {
 // reading the ring or the log, or encoding a record that exceeds maxBytes.
 func (s *Subscription) fetchRound(maxBytes, pageBytes int, mayScan bool) (Piece, Status) {
 	for r, k := s.rounds, s.keys; ; {
-		source := s.selectSource()
+		stop := s.Stopped()
+		source := s.selectSource(stop == EndDeleted)
 		k.inFeed, k.caughtUp = source != fromShard, source != fromShard
 		if st, ended := s.checkEnd(); ended {
 			return Piece{}, st
@@ -169,7 +176,7 @@ func (s *Subscription) fetchRound(maxBytes, pageBytes int, mayScan bool) (Piece,
 		if s.needBytes > 0 {
 			return Piece{}, Large
 		}
-		if stop := s.Stopped(); stop != 0 && (source == fromNowhere || stop != EndDeleted && !k.unwritten()) {
+		if stop != 0 && (source == fromNowhere || stop != EndDeleted && !k.unwritten()) {
 			return Piece{}, s.finish(stop, nil)
 		}
 		switch next := s.next.Load(); {
@@ -191,7 +198,8 @@ func (s *Subscription) fetchRound(maxBytes, pageBytes int, mayScan bool) (Piece,
 				return p, Ready
 			}
 		default:
-			if p, st, ok := s.scanStep(maxBytes, pageBytes); ok {
+			p, st, ok := s.scanStep(maxBytes, pageBytes)
+			if r.minEnd = max(r.minEnd, s.shard.compactedBefore()); ok {
 				return p, st
 			}
 		}
@@ -204,7 +212,9 @@ func (s *Subscription) pieceFromVersion(maxBytes int, mayScan bool) (_ Piece, _ 
 	tree := r.pinned.tree.Load()
 	first := firstEntry(tree, s.next.Load())
 	if tree == nil || first != nil && first.offset < s.shard.expiredBefore.Load() {
-		r.unpin()
+		if r.unpin(); tree == nil {
+			r.reclaims++
+		}
 		return Piece{}, 0, false
 	}
 	if first != nil && !mayScan && len(first.buf) > maxBytes {

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -335,4 +336,75 @@ func TestViewStopsCoveringPurgedTombstones(t *testing.T) {
 	if v.dropRemoved(0, 3); v.coveredFrom != 2 || v.tree.Len() != 2 {
 		t.Errorf("purge below 3: got %d entries from offset %d, want 2 from 2", v.tree.Len(), v.coveredFrom)
 	}
+}
+
+func TestResumedSubscriberDoesNotCausePrivateScans(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newRoundsModel(t, Config{}, &fakeLog{auto: true})
+		for range 10 {
+			m.publishEach(10)
+		}
+		m.subscribe(SubscribeOptions{Start: at(95)}).drain()
+		c := m.subscribe(SubscribeOptions{Start: earliest})
+		if c.drain(); c.records != 10 {
+			t.Errorf("load after another subscriber resumed: got %d records, want 10", c.records)
+		}
+	})
+}
+
+func TestRoundEndsAlthoughItsVersionsAreReclaimed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newRoundsModel(t, Config{}, &fakeLog{auto: true})
+		m.publishEach(10)
+		c := m.subscribe(SubscribeOptions{Start: earliest})
+		for range 50 {
+			c.read(1, 1)
+			m.publishEach(10)
+			synctest.Wait()
+			v := c.Subscription.rounds.view
+			v.Shrink(v.size.Load()-1, true)
+		}
+		if !c.Synced() {
+			t.Errorf("slow reads while memory is short: got no complete round at offset %d, want one", c.position)
+		}
+	})
+}
+
+func TestFewUnusedViewsRemain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newRoundsModel(t, Config{}, nil)
+		for i := range 2 * maxUnusedViews {
+			m.subscribe(SubscribeOptions{Keys: filterOf(strconv.Itoa(i))}).Close()
+		}
+		if got := len(m.views.views); got != maxUnusedViews {
+			t.Errorf("views without subscriptions: got %d, want %d", got, maxUnusedViews)
+		}
+	})
+}
+
+// roundSourceAt is a history whose rounds are empty and end at a fixed offset.
+type roundSourceAt struct {
+	History
+	end uint64
+}
+
+func (h roundSourceAt) ReadLatest(context.Context, wire.Start, wire.KeyFilter, func(*Frame) error) (uint64, error) {
+	return h.end, nil
+}
+
+func TestFillFromALaggingSourceIsDiscarded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := newRoundsModel(t, Config{}, &fakeLog{auto: true})
+		source.publishEach(10)
+		history, _ := source.store.history()
+		fed, err := OpenMirror(Config{}, Mirrored{Proposer: struct{ Proposer }{}, History: roundSourceAt{history, 0}, Next: source.Mark()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer fed.views.close()
+		c := (&roundsModel{Shard: fed, t: t, keys: source.keys}).subscribe(SubscribeOptions{Start: earliest})
+		if c.drain(); c.records != 10 {
+			t.Errorf("load: got %d records, want 10", c.records)
+		}
+	})
 }

@@ -41,7 +41,7 @@ type view struct {
 	mu          sync.Mutex // guards the remaining fields; no memory is charged while it is held
 	coveredFrom uint64
 	end         uint64
-	minEnd      uint64 // no round may end below it, because a fill has omitted records that later ones supersede
+	minEnd      uint64 // no round may end below it, because a read has omitted records that later ones supersede
 	wantedEnd   uint64 // the highest end that a subscription has waited for
 	tree        *btree.Map[uint64, *entry]
 	byKey       map[string]*entry
@@ -70,12 +70,9 @@ type version struct {
 	rounds       int   // guarded by view.mu
 }
 
-// bytes returns the view's memory. Older versions retain at most their own entries, and only those removed since.
+// bytes returns the memory that the view can free. Older versions retain at most their own entries, and only those removed since.
 func (v *view) bytes() int64 {
-	if v.closed() {
-		return 0
-	}
-	n := viewBytes + v.liveBytes + v.fill.bytes
+	n := v.liveBytes + v.fill.bytes
 	if len(v.pinned) > 0 {
 		n += min(v.pinnedBytes, v.removedBytes-v.pinned[0].removedBytes)
 	}
@@ -171,7 +168,7 @@ func (v *view) restart(mark uint64) {
 	}
 	v.abandonFill()
 	v.tree, v.byKey, v.liveBytes, v.current = new(btree.Map[uint64, *entry]), map[string]*entry{}, 0, nil
-	v.coveredFrom, v.end, v.minEnd, v.oldest = mark, mark, 0, 0
+	v.coveredFrom, v.end, v.minEnd, v.oldest, v.fill.horizon = mark, mark, 0, 0, 0
 }
 
 // pin returns the current version. The caller must unpin it.

@@ -20,9 +20,9 @@ const (
 
 // LatestHistory is a History whose source can omit superseded records.
 type LatestHistory interface {
-	// ReadLatest passes the records of one complete round from start on to add, in offset order. It stops at an error of
-	// add. It returns errors.ErrUnsupported, before any record, if the source is too old.
-	ReadLatest(ctx context.Context, start wire.Start, keys wire.KeyFilter, add func(*Frame) error) error
+	// ReadLatest passes the records of one complete round from start on to add, in offset order, and returns the
+	// round's end. It stops at an error of add. It returns errors.ErrUnsupported, before any record, if the source is too old.
+	ReadLatest(ctx context.Context, start wire.Start, keys wire.KeyFilter, add func(*Frame) error) (end uint64, err error)
 }
 
 // fillState describes the work that extends a view to lower offsets. view.mu guards it.
@@ -47,7 +47,10 @@ type fill struct {
 	oldest   uint64 // the shard has no record below it
 }
 
-var errFillAbandoned = errors.New("stream: the view no longer needs the records")
+var (
+	errFillAbandoned = errors.New("stream: the view no longer needs the records")
+	errSourceBehind  = errors.New("stream: the source lacks records that the fed shard has")
+)
 
 // abandonFill makes a running fill discard its records. The caller holds mu.
 func (v *view) abandonFill() {
@@ -75,8 +78,8 @@ func (v *view) requestFill(from, horizon uint64) bool {
 
 func (f *fill) run() {
 	err := f.read()
-	// Compaction may have removed a record before the fill read it. Its successor is below the mark.
-	f.minEnd = max(f.minEnd, f.view.shard.Mark())
+	f.minEnd = max(f.minEnd, f.view.shard.compactedBefore())
+	f.horizon = min(f.horizon, f.view.shard.purgedForViews())
 	for entries, done := f.sorted(), false; err == nil && !done; {
 		rest := entries[:max(len(entries)-mergeEntries, 0)]
 		err = f.merge(entries[len(rest):], len(rest) == 0)
@@ -98,16 +101,22 @@ func (f *fill) read() error {
 	history, _ := v.shard.store.history()
 	if source, ok := history.(LatestHistory); ok {
 		start := wire.Start{Kind: wire.StartOffset, Offset: f.from, Horizon: wire.HorizonAt(f.horizon)}
-		if err := source.ReadLatest(v.ctx, start, v.keys, f.addFrame); !errors.Is(err, errors.ErrUnsupported) {
+		switch end, err := source.ReadLatest(v.ctx, start, v.keys, f.addFrame); {
+		case err == nil && end < f.to:
+			return errSourceBehind
+		case !errors.Is(err, errors.ErrUnsupported):
 			return err
 		}
 	}
 	if keys := exactKeys(v.keys); len(keys) > 0 && history != nil && !v.shard.store.isRemote() {
-		return f.search(keys)
+		return f.inTurn(func() error { return f.search(keys) })
 	}
 	for next := f.from; next < f.to; {
-		var err error
-		if next, err = v.readShard(&f.collector, next, f.to, wire.HorizonAt(f.horizon)); err != nil {
+		err := f.inTurn(func() (err error) {
+			next, err = v.readShard(&f.collector, next, f.to, wire.HorizonAt(f.horizon))
+			return err
+		})
+		if err != nil {
 			lost, ok := errors.AsType[*CursorError](err)
 			if !ok || lost.Reason != TooOld || lost.Available <= f.from {
 				return err
@@ -120,6 +129,14 @@ func (f *fill) read() error {
 		}
 	}
 	return nil
+}
+
+// inTurn limits the concurrent reads of a broker's fills, whose pages are not charged. A remote source has its own limit.
+func (f *fill) inTurn(read func() error) error {
+	if s := f.view.shard; !s.store.isRemote() {
+		return s.tail.budget.Views().Read(f.view.ctx, read)
+	}
+	return read()
 }
 
 // addFrame collects records from a LatestHistory.

@@ -84,7 +84,7 @@ func (v *view) readNext() (more bool) {
 		next, err = v.readShard(&c, from, mark, wire.HorizonAt(0))
 		more = next < mark || !v.keys.IsZero() && next > from
 	}
-	entries, oldest, purged := c.sorted(), s.oldestReadable(), s.purgedForViews()
+	entries, oldest, purged, compacted := c.sorted(), s.oldestReadable(), s.purgedForViews(), s.compactedBefore()
 	v.mu.Lock()
 	switch {
 	case v.tree != tree: // the view was restarted
@@ -96,7 +96,7 @@ func (v *view) readNext() (more bool) {
 		for _, e := range entries {
 			v.insert(e)
 		}
-		v.end = max(v.end, next)
+		v.end, v.minEnd = max(v.end, next), max(v.minEnd, compacted)
 		v.dropRemoved(oldest, purged)
 	}
 	v.announce()
@@ -179,6 +179,12 @@ func (v *view) readContext() context.Context {
 // oldestReadable returns the lowest offset at which a read loses no record.
 func (s *Shard) oldestReadable() uint64 {
 	return max(s.searchFloor(), s.expiredBefore.Load(), s.Tables().Followed().Missed)
+}
+
+// compactedBefore returns an offset below which every record that compaction has removed has a successor. A round that
+// has read the history must not end before it.
+func (s *Shard) compactedBefore() uint64 {
+	return min(max(s.compactionMarks().Point, s.cleaning.sourceCleaned.Load()), s.Mark())
 }
 
 // purgedForViews returns an offset below which the shard may lack tombstones. A fed shard knows only an upper limit.

@@ -6,10 +6,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"felix.dev/felix/broker/internal/base/memory"
 )
 
-// unusedViewLifetime is how long a view without subscriptions stays, so that the next subscriber needs no scan.
-const unusedViewLifetime = time.Minute
+// A few views without subscriptions stay for a while, so that the next subscriber needs no scan.
+const unusedViewLifetime, maxUnusedViews = time.Minute, 32
 
 // viewSet owns a shard's views and their goroutines.
 type viewSet struct {
@@ -17,6 +19,7 @@ type viewSet struct {
 
 	mu     sync.Mutex
 	views  map[feedID]*view
+	unused int // the views that have an expiry
 	closed bool
 
 	tasksMu sync.Mutex // orders tasks.Go before tasks.Wait; a commit can wait for it
@@ -53,15 +56,13 @@ func (s *Shard) joinView(id feedID) *view {
 			set.views = map[feedID]*view{}
 		}
 		set.views[id] = v
+		s.tail.budget.Charge(memory.Rings, v.fixedBytes())
 		if s.tail.budget.TrackView(v); set.closed {
 			v.close()
 		}
 	}
 	if v.subscriptions++; v.subscriptions == 1 {
-		if v.expiry != nil {
-			v.expiry.Stop()
-			v.expiry = nil
-		}
+		set.cancelExpiry(v)
 		v.watchShard()
 	}
 	return v
@@ -76,7 +77,7 @@ func (v *view) leave() {
 		return
 	}
 	v.unwatchShard()
-	if v.shard.isClosing() || set.closed {
+	if v.shard.isClosing() || set.closed || set.unused == maxUnusedViews {
 		set.remove(v)
 		return
 	}
@@ -88,7 +89,16 @@ func (v *view) leave() {
 			set.remove(v)
 		}
 	})
-	v.expiry = expiry
+	v.expiry, set.unused = expiry, set.unused+1
+}
+
+func (v *view) fixedBytes() int64 { return viewBytes + int64(v.keys.Size()) }
+
+func (set *viewSet) cancelExpiry(v *view) {
+	if v.expiry != nil {
+		v.expiry.Stop()
+		v.expiry, set.unused = nil, set.unused-1
+	}
 }
 
 func (s *Shard) isClosing() bool {
@@ -102,11 +112,9 @@ func (s *Shard) isClosing() bool {
 
 // remove frees a view without subscriptions. The caller holds mu.
 func (set *viewSet) remove(v *view) {
-	if v.expiry != nil {
-		v.expiry.Stop()
-		v.expiry = nil
-	}
+	set.cancelExpiry(v)
 	delete(set.views, v.feedID)
+	v.shard.tail.budget.Release(memory.Rings, v.fixedBytes())
 	v.close()
 }
 

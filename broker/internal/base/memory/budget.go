@@ -32,6 +32,7 @@ func New(limit int64, log *slog.Logger) *Budget {
 	}
 	b := &Budget{initial: limit, log: log, pressure: pressure{holders: make(map[Holder]*stall)}}
 	b.limit.Store(limit)
+	b.viewTotals.reads = make(chan struct{}, maxViewReads)
 	return b
 }
 
