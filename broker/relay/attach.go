@@ -230,20 +230,20 @@ func (sh *shard) handleUpstreamLoss(mark, end uint64) error {
 
 // subscribe opens a subscription that fills the fed shard.
 func (sh *shard) subscribe(ctx context.Context, start client.Start) (*client.Subscription, error) {
-	return sh.subscribeMatching(ctx, start, wire.KeyFilter{}, sh.handleSeal)
+	return sh.subscribeWith(ctx, client.SubscribeConfig{Start: start, OnSealed: sh.handleSeal})
 }
 
-func (sh *shard) subscribeMatching(ctx context.Context, start client.Start, keys wire.KeyFilter, onSealed func(wire.ShardSealed)) (*client.Subscription, error) {
+// subscribeWith subscribes upstream. It sets the shard and the options that every subscription of a relay needs.
+func (sh *shard) subscribeWith(ctx context.Context, cfg client.SubscribeConfig) (*client.Subscription, error) {
 	r := sh.stream.relay
 	c, err := r.client(ctx, sh.stream.Name.Tenant)
 	if err != nil {
 		return nil, err
 	}
 	lost := func() { r.cfg.Metrics.Relay.Lost.Inc() }
-	sub, err := c.Subscribe(ctx, upstreamName(sh.stream.Name), client.SubscribeConfig{
-		Start: start, Shard: sh.index, Keys: keys, Metadata: true, EndOnRecreated: true, OnSealed: onSealed,
-		OnLost: func(error) { lost() }, OnLagged: func(uint64, uint64) { lost() },
-	})
+	cfg.Shard, cfg.Metadata, cfg.EndOnRecreated = sh.index, true, true
+	cfg.OnLost, cfg.OnLagged = func(error) { lost() }, func(uint64, uint64) { lost() }
+	sub, err := c.Subscribe(ctx, upstreamName(sh.stream.Name), cfg)
 	if err != nil {
 		r.logDenial(sh.stream.Name.Tenant, err)
 		return nil, err

@@ -27,6 +27,8 @@ type historySub struct {
 	frames   []client.Frame
 	large    bool // whether the last frames from upstream included a large one
 	parkedAt time.Time
+
+	latestPerKey bool // whether sub delivers rounds
 }
 
 func (h *historySub) close() { h.slots.release(h.slot) }
@@ -119,7 +121,7 @@ func (r *historyReader) open() error {
 		return nil
 	}
 	var err error
-	r.current, err = r.shard.openHistory(r.ctx, wire.Start{Kind: wire.StartOffset, Offset: r.next, Horizon: r.horizon}, r.keys)
+	r.current, err = r.shard.openHistory(r.ctx, historyRequest{start: wire.Start{Kind: wire.StartOffset, Offset: r.next, Horizon: r.horizon}, keys: r.keys})
 	return err
 }
 

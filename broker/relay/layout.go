@@ -78,11 +78,16 @@ func (s *Stream) followLayout() {
 	})
 }
 
-// checkLayout refreshes a layout that is outdated, or on which a subscriber may rely to leave out shards. No seal
-// announces a new placement.
+// checkLayout refreshes a layout that is outdated, or on which a subscriber may rely to leave out shards or to trust
+// the order of a key. No seal announces a new placement.
 func (s *Stream) checkLayout() {
 	s.followLayout()
-	if l := layoutOf(s.Description()); !s.relay.cfg.Proxy && !l.Placement().Unbounded() && l.Shards > 1 && slices.ContainsFunc(s.Mirrors(), (*stream.Shard).HasKeyFilters) {
+	l := layoutOf(s.Description())
+	if s.relay.cfg.Proxy || l.Shards < 2 {
+		return
+	}
+	if !l.Placement().Unbounded() && slices.ContainsFunc(s.Mirrors(), (*stream.Shard).HasKeyFilters) ||
+		!l.ReordersKeys() && slices.ContainsFunc(s.Mirrors(), (*stream.Shard).HasViews) {
 		s.refreshInBackground(descriptionTTL / 2)
 	}
 }

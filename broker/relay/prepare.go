@@ -23,6 +23,18 @@ func (sh *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared
 
 // PrepareMatching implements stream.MatchingPreparer.
 func (sh *shard) PrepareMatching(ctx context.Context, start wire.Start, keys wire.KeyFilter) (stream.Prepared, error) {
+	return sh.prepare(ctx, historyRequest{start: start, keys: keys})
+}
+
+// historyRequest selects the records of an upstream subscription.
+type historyRequest struct {
+	start        wire.Start
+	keys         wire.KeyFilter
+	latestPerKey bool
+}
+
+func (sh *shard) prepare(ctx context.Context, req historyRequest) (stream.Prepared, error) {
+	start := req.start
 	sh.touch()
 	var wanted *uint64
 	if start.Kind == wire.StartOffset {
@@ -37,16 +49,16 @@ func (sh *shard) PrepareMatching(ctx context.Context, start wire.Start, keys wir
 		if sh.canServeFromRing(ctx, 0) { // the ring and upstream both still have offset 0, so it is the earliest
 			return stream.Prepared{Live: end}, nil
 		}
-		return sh.resolveUpstream(ctx, start, keys)
+		return sh.resolveUpstream(ctx, req)
 	case wire.StartOffset:
 		// A restore skips at least seglog.MinGap offsets, and only upstream knows whether a distant offset was skipped.
 		// The ring can have superseded values below the subscriber's horizon.
 		if start.Offset <= end && end-start.Offset < seglog.MinGap && start.Horizon.Offset() <= start.Offset && sh.canServeFromRing(ctx, start.Offset) {
 			return stream.Prepared{Offset: start.Offset, Live: end}, nil
 		}
-		return sh.resolveUpstream(ctx, start, keys)
+		return sh.resolveUpstream(ctx, req)
 	case wire.StartLast:
-		return sh.resolveUpstream(ctx, start, keys)
+		return sh.resolveUpstream(ctx, req)
 	default:
 		return stream.Prepared{Offset: end, Live: end}, nil
 	}
@@ -54,9 +66,9 @@ func (sh *shard) PrepareMatching(ctx context.Context, start wire.Start, keys wir
 
 // resolveUpstream resolves a start position by subscribing upstream. If the ring lacks the resulting offset, it keeps
 // (parks) that subscription for the subscriber's first history read.
-func (sh *shard) resolveUpstream(ctx context.Context, start wire.Start, keys wire.KeyFilter) (stream.Prepared, error) {
-	removed := min(sh.oldest.Load(), sh.fed.Mark())
-	h, err := sh.openHistory(ctx, start, keys)
+func (sh *shard) resolveUpstream(ctx context.Context, req historyRequest) (stream.Prepared, error) {
+	start, removed := req.start, min(sh.oldest.Load(), sh.fed.Mark())
+	h, err := sh.openHistory(ctx, req)
 	if start.Kind == wire.StartLast && isUnsupported(err) {
 		return stream.Prepared{}, errors.ErrUnsupported
 	}
@@ -72,7 +84,7 @@ func (sh *shard) resolveUpstream(ctx context.Context, start wire.Start, keys wir
 	} else if at.Offset < removed { // a read of those control records would hold a history slot until the next event
 		at.Offset, at.Skipped = removed, removed-at.Offset
 	}
-	if sh.fed.Holds(at.Offset) {
+	if req.latestPerKey || start.Kind == wire.StartLatest || sh.fed.Holds(at.Offset) {
 		h.close()
 		return at, nil
 	}
@@ -119,15 +131,21 @@ func (sh *shard) closeParked(before time.Time) {
 }
 
 // openHistory waits for a history slot and opens an upstream subscription for one subscriber. If upstream is too old to
-// filter, the subscription has all records, and a start at the last records fails.
-func (sh *shard) openHistory(ctx context.Context, start wire.Start, keys wire.KeyFilter) (*historySub, error) {
+// omit records, the subscription has all of them. A start at the last records then fails.
+func (sh *shard) openHistory(ctx context.Context, req historyRequest) (*historySub, error) {
 	r, tenant := sh.stream.relay, sh.stream.Name.Tenant
 	if err := r.slots.acquire(ctx, tenant); err != nil {
 		return nil, err
 	}
-	sub, err := sh.subscribeMatching(ctx, clientStart(start), keys, nil)
-	if !keys.IsZero() && start.Kind != wire.StartLast && isUnsupported(err) {
-		sub, err = sh.subscribeMatching(ctx, clientStart(start), wire.KeyFilter{}, nil)
+	cfg := client.SubscribeConfig{Start: clientStart(req.start), Keys: req.keys, LatestPerKey: req.latestPerKey}
+	sub, err := sh.subscribeWith(ctx, cfg)
+	if cfg.LatestPerKey && isUnsupported(err) {
+		cfg.LatestPerKey = false
+		sub, err = sh.subscribeWith(ctx, cfg)
+	}
+	if !req.keys.IsZero() && req.start.Kind != wire.StartLast && isUnsupported(err) {
+		cfg.Keys = wire.KeyFilter{}
+		sub, err = sh.subscribeWith(ctx, cfg)
 	}
 	if err != nil {
 		r.slots.releaseUnused(tenant)
@@ -140,7 +158,7 @@ func (sh *shard) openHistory(ctx context.Context, start wire.Start, keys wire.Ke
 		r.cfg.Metrics.Relay.History.Dec()
 		r.cfg.Shard.Memory.Release(memory.Ingress, historyReaderBytes)
 	})
-	return &historySub{slots: r.slots, slot: slot, sub: sub, keys: keys, next: sub.StartOffset()}, nil
+	return &historySub{slots: r.slots, slot: slot, sub: sub, keys: req.keys, latestPerKey: cfg.LatestPerKey, next: sub.StartOffset()}, nil
 }
 
 func clientStart(start wire.Start) client.Start {

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/sharedcall"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
 )
@@ -19,6 +20,8 @@ type shard struct {
 	index     uint32
 	fed       *stream.Shard
 	forwarder *client.Forwarder
+
+	endConfirmations *sharedcall.Group // shares the calls of confirmEnd
 
 	openedAt        time.Time
 	lastUsed        atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after openedAt

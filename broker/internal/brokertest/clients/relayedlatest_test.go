@@ -1,0 +1,69 @@
+package clients
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/internal/brokertest"
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+func TestRelaysLoadCurrentValuesFromUpstreamOnce(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		const keys, backfill = 20, 8
+		ctx, c, core := brokertest.StartCore(t)
+		near := c.AddRelay("near", []*simcluster.Node{core}, withShortBackfill).Start()
+		far := c.AddRelay("far", []*simcluster.Node{near}, withShortBackfill).Start()
+		p, err := core.Client().NewPublisher(brokertest.StreamOf("s"), client.PublisherConfig{Idempotent: true})
+		testkit.Must(t, err)
+		want := map[string]string{}
+		update := func(from, to int) {
+			for i := from; i < to; i++ {
+				key, value := fmt.Sprint(i%keys), fmt.Sprint(i)
+				_, err := p.Publish(ctx, client.Message{Key: []byte(key), Payload: []byte(value)})
+				testkit.Must(t, err)
+				want[key] = value
+			}
+			testkit.Must(t, p.Flush(ctx))
+		}
+		check := func(operation string, table *client.Table) {
+			got := map[string]string{}
+			for key, value := range table.All() {
+				got[key] = string(value)
+			}
+			if !maps.Equal(got, want) {
+				t.Fatalf("%s: got %v, want %v", operation, got, want)
+			}
+		}
+		update(0, 2000)
+		through := far.Client()
+		var tables []*client.Table
+		for range 5 {
+			table, err := through.OpenTable(ctx, brokertest.StreamOf("s"), client.TableConfig{})
+			testkit.Must(t, err)
+			defer table.Close()
+			testkit.Must(t, table.WaitSynced(ctx))
+			check("load", table)
+			tables = append(tables, table)
+		}
+		for _, n := range []*simcluster.Node{core, near} { // the near relay also validates the start of the far one's fill
+			if sent := brokertest.Metric(t, n, "felix_egress_records_total"); sent > 2*keys+2*backfill {
+				t.Errorf("records sent to a relay: got %v, want at most %d", sent, 2*keys+2*backfill)
+			}
+		}
+		if n := brokertest.Metric(t, far, "felix_relay_history_subscriptions"); n != 0 {
+			t.Errorf("history subscriptions after the load: got %v, want 0", n)
+		}
+		update(2000, 2050)
+		time.Sleep(time.Second)
+		for _, table := range tables {
+			check("follow", table)
+		}
+		testkit.Must(t, p.Close(ctx))
+	})
+}

@@ -1,0 +1,78 @@
+package relay
+
+import (
+	"context"
+	"errors"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+var (
+	_ stream.LatestPreparer = (*shard)(nil)
+	_ stream.LatestHistory  = (*shard)(nil)
+)
+
+// PrepareLatest implements stream.LatestPreparer. It keeps no upstream subscription, because the subscribers share a view.
+func (sh *shard) PrepareLatest(ctx context.Context, start wire.Start, keys wire.KeyFilter) (stream.Prepared, error) {
+	req := historyRequest{start: start, keys: keys, latestPerKey: true}
+	if start.Kind == wire.StartEarliest { // a subscription there would make upstream send records for every subscriber
+		req.start = wire.Start{}
+	}
+	at, err := sh.prepare(ctx, req)
+	if err != nil || start.Kind == wire.StartLatest {
+		return at, err
+	}
+	// An interrupted round can have omitted records for the sake of later ones that this relay lacks so far.
+	if err := sh.endConfirmations.Do(ctx, sh.confirmEnd); err != nil {
+		return stream.Prepared{}, sh.stream.relay.clientError(err)
+	}
+	if start.Kind == wire.StartEarliest {
+		if err := sh.refreshOldest(ctx); err != nil {
+			return stream.Prepared{}, sh.stream.relay.clientError(err)
+		}
+		at.Offset = sh.oldest.Load()
+	}
+	at.Live = max(at.Live, at.Offset, sh.knownMark())
+	return at, nil
+}
+
+// confirmEnd makes knownMark include the last event that the shard's leader has committed.
+func (sh *shard) confirmEnd(ctx context.Context) error {
+	b, err := sh.Bounds(ctx)
+	if b.End > b.Oldest {
+		sh.observeMark(b.End)
+	}
+	return err
+}
+
+// ReadLatest implements stream.LatestHistory.
+func (sh *shard) ReadLatest(ctx context.Context, start wire.Start, keys wire.KeyFilter, add func(*stream.Frame) error) (end uint64, err error) {
+	h, err := sh.openHistory(ctx, historyRequest{start: start, keys: keys, latestPerKey: true})
+	if err != nil {
+		return 0, err
+	}
+	defer h.close()
+	if !h.latestPerKey {
+		return 0, errors.ErrUnsupported
+	}
+	for {
+		frames, err := h.sub.NextFrames(ctx)
+		if err != nil {
+			return 0, err
+		}
+		sh.noteOmittedFields(frames)
+		for i := range frames {
+			f := &frames[i]
+			if f.Gap > 0 {
+				return 0, errHistoryGap
+			}
+			if f.Records.Count == 0 {
+				return f.Base, nil
+			}
+			if err := add(&stream.Frame{Base: f.Base, Records: f.Records}); err != nil {
+				return 0, err
+			}
+		}
+	}
+}
