@@ -169,3 +169,26 @@ func ExampleCache_Watch() {
 
 func loadPosition() uint64    { return 0 }
 func storeResult(int, uint64) {}
+
+// Keep the current price of each product in memory.
+func ExampleClient_OpenTable() {
+	var c *client.Client // from Dial
+	ctx := context.Background()
+	prices, err := c.OpenTable(ctx, client.Stream{Namespace: "default", Name: "prices"}, client.TableConfig{
+		OnChange: func(change client.TableChange) {
+			fmt.Printf("%s: %s, deleted: %v\n", change.Key, change.Value, change.Deleted)
+		},
+	})
+	if err != nil {
+		log.Print(err)
+		return
+	}
+	defer func() { _ = prices.Close() }()
+	if err := prices.WaitSynced(ctx); err != nil {
+		log.Print(err)
+		return
+	}
+	if price, ok := prices.Get("tea"); ok {
+		fmt.Printf("tea costs %s\n", price)
+	}
+}
