@@ -58,9 +58,10 @@ func (c *Client) continueFrom(ctx context.Context, s Stream, cfg *SubscribeConfi
 func (c *Client) subscribeAtCheckpoint(ctx context.Context, s Stream, cfg SubscribeConfig) (sub *Subscription, err error) {
 	var from Start
 	err = c.continueFrom(ctx, s, &cfg, func(starts []Start) (_ string, _ func(), err error) {
-		if from = Earliest(); len(starts) > 1 {
+		if len(starts) > 1 {
 			return "", nil, fmt.Errorf("felix: the checkpoint covers %d shards, but Subscribe reads one; use SubscribeAll", len(starts))
-		} else if len(starts) == 1 {
+		}
+		if from = Earliest(); len(starts) == 1 {
 			from = starts[0]
 		}
 		cfg := cfg

@@ -32,6 +32,11 @@
 //   - A stalled subscription does not block others on its connection. The connection's receive window covers
 //     Config.MaxSubscriptionsPerConn stalled subscriptions, and further subscriptions use another connection.
 //
+// # Current values
+//
+// [Client.OpenTable] returns a [Table], which keeps the current value of each key in memory and repairs itself after any
+// interruption. [Client.Value] reads one key. For your own store, set SubscribeConfig.LatestPerKey and save a [Checkpoint].
+//
 // # Consumer groups
 //
 // [Client.Consume] shares the records of a stream between workers, with at-least-once delivery. The broker stores the
@@ -58,7 +63,7 @@
 //
 // # Concurrency
 //
-// Client, Publisher, Group, Cache and Forwarder are safe for concurrent use. Only one goroutine at a time may read from
+// Client, Publisher, Table, Group, Cache and Forwarder are safe for concurrent use. Only one goroutine at a time may read from
 // a Subscription; its other methods are safe for concurrent use. The callbacks in [SubscribeConfig] run in the reading
 // goroutine, with no lock held, and must not read from the subscription.
 //

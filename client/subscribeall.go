@@ -113,10 +113,6 @@ func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (
 	if err != nil {
 		return nil, err
 	}
-	if err := a.recallRanks(ctx); err != nil {
-		a.abandon()
-		return nil, err
-	}
 	a.start()
 	return a, nil
 }
@@ -125,7 +121,11 @@ func (c *Client) SubscribeAll(ctx context.Context, s Stream, cfg StreamConfig) (
 func (c *Client) openAll(ctx context.Context, s Stream, cfg StreamConfig) (*StreamSubscription, error) {
 	a := &StreamSubscription{client: c, stream: s, cfg: &cfg, ready: make(chan struct{}, 1), limits: map[uint32]uint64{}}
 	a.lifetime, a.end = context.WithCancelCause(context.Background())
-	if err := a.open(ctx); err != nil {
+	err := a.open(ctx)
+	if err == nil && a.lacksRanks() {
+		err = a.reopenWithRanks(ctx)
+	}
+	if err != nil {
 		a.abandon()
 		return nil, err
 	}

@@ -56,12 +56,16 @@ func (a *StreamSubscription) checkRanks() error {
 		a.stream, a.cfg.maxRankBytes())}
 }
 
-// recallRanks reads the ranks of the current records, if the subscription continues another that can have delivered a
-// key's newer record and not yet read an older one. No other goroutine uses the subscription yet.
-func (a *StreamSubscription) recallRanks(ctx context.Context) error {
-	if !a.cfg.LatestPerKey || len(a.cfg.Positions) == 0 || !a.plan.Layout().ReordersKeys() {
-		return nil
-	}
+// lacksRanks reports whether the subscription continues another that can have delivered a key's newer record, and not yet
+// read an older one.
+func (a *StreamSubscription) lacksRanks() bool {
+	return a.cfg.LatestPerKey && len(a.cfg.Positions) > 0 && a.plan.Layout().ReordersKeys()
+}
+
+// reopenWithRanks reads the ranks of the current records. It opens the shards again afterwards, so that their first rounds
+// include every record for whose sake an older one is discarded. No other goroutine uses the subscription yet.
+func (a *StreamSubscription) reopenWithRanks(ctx context.Context) error {
+	a.closeUnstarted()
 	cfg := StreamConfig{SubscribeConfig: a.probeConfig(0, Earliest()), ToEnd: true, MaxRankBytes: a.cfg.MaxRankBytes}
 	cfg.LatestPerKey = true
 	current, err := a.client.SubscribeAll(ctx, a.stream, cfg)
@@ -76,5 +80,5 @@ func (a *StreamSubscription) recallRanks(ctx context.Context) error {
 		return fmt.Errorf("read the current records of stream %s: %w", a.stream, err)
 	}
 	a.ranks = current.ranks
-	return nil
+	return a.open(ctx)
 }

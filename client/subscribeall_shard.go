@@ -60,7 +60,13 @@ func (r *shardReader) config() SubscribeConfig {
 	cfg.Metadata = cfg.Metadata || r.ranked
 	cfg.OnPosition = inOrder(func(position uint64) { r.update(func() { r.position = position }) }, cfg.OnPosition)
 	cfg.OnSealed = inOrder(r.sealed, cfg.OnSealed)
-	cfg.OnRound = inOrder(func(uint64) { r.update(func() { r.roundEnded = true }) }, cfg.OnRound)
+	onRound := cfg.OnRound
+	cfg.OnRound = func(position uint64) {
+		if onRound != nil { // call it first, because the end of the round can end the subscription
+			onRound(position)
+		}
+		r.update(func() { r.roundEnded = true })
+	}
 	if r.all.cfg.onSyncChanged != nil {
 		cfg.OnLost = inOrder(func(error) { r.update(func() { r.roundEnded, r.synced = false, false }) }, cfg.OnLost)
 	}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
+	"felix.dev/felix/internal/rules/offsetgap"
 )
 
 // tableRowBytes estimates the memory of a table's entry, without its key and value.
@@ -29,7 +31,8 @@ func (r *tableRows) apply(key, value string, deleted bool, maxBytes int64) (chan
 	if had {
 		bytes -= int64(tableRowBytes + len(key) + len(old))
 	}
-	switch added := int64(tableRowBytes + len(key) + len(value)); {
+	added := int64(tableRowBytes + len(key) + len(value))
+	switch {
 	case deleted:
 		delete(r.values, key)
 		r.bytes = bytes
@@ -38,11 +41,9 @@ func (r *tableRows) apply(key, value string, deleted bool, maxBytes int64) (chan
 		return false, false
 	case r.values == nil:
 		r.values = map[string]string{}
-		fallthrough
-	default:
-		r.values[key], r.bytes = value, bytes+added
-		return !had || old != value, true
 	}
+	r.values[key], r.bytes = value, bytes+added
+	return !had || old != value, true
 }
 
 // tableFeed is one subscription of a Table, which begins with a load of all values.
@@ -68,13 +69,25 @@ func (t *Table) subscribe(ctx context.Context) (_ *tableFeed, err error) {
 				}
 			},
 		},
-		MaxRankBytes: max(t.cfg.MaxBytes, defaultMaxRankBytes), onSyncChanged: f.syncChanged,
+		MaxRankBytes: max(t.cfg.MaxBytes, defaultMaxRankBytes), ConfigureShard: f.watchPromotion, onSyncChanged: f.syncChanged,
 	})
 	if opened.Store(true); err != nil {
 		f.stop(err)
 		return nil, err
 	}
 	return f, nil
+}
+
+// watchPromotion ends the feed if a shard passes the offsets that a forced promotion has skipped after an interruption.
+// The promotion can have lost the successor of a record that an interrupted round had omitted.
+func (f *tableFeed) watchPromotion(cfg *SubscribeConfig) {
+	firstResumed := uint64(math.MaxUint64)
+	cfg.OnResumed = func(r Resumed) { firstResumed = min(firstResumed, r.Position) }
+	cfg.OnRound = func(position uint64) {
+		if offsetgap.LatestEnd(position) > firstResumed {
+			f.stop(errTableGap)
+		}
+	}
 }
 
 func (f *tableFeed) close() {
@@ -102,7 +115,7 @@ func (t *Table) run(f *tableFeed) {
 			return
 		}
 		t.client.log.Warn("a table lost its subscription; loading its values again", "stream", t.stream.String(), "error", err)
-		if retry.Attempts++; retry.Wait(t.lifetime, retryAfterOf(err)) != nil {
+		if retry.Wait(t.lifetime, retryAfterOf(err)) != nil {
 			return
 		}
 	}

@@ -178,6 +178,43 @@ func TestGoTableUndoesWhatAPromotionLost(t *testing.T) {
 	})
 }
 
+// The interrupted round omits k=1, and the promoted stream has the table's position but lacks k=2.
+func TestGoTableRereadsARoundThatAPromotionCutShort(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
+		s.core = s.c.AddStandalone("standby").Start()
+		s.at = s.core
+		source := s.addSource("Durable")
+		s.createStandbyOf(source, "Durable")
+		c := source.core.Client(func(cfg *client.Config) {
+			cfg.Addrs, cfg.StreamWindow = append(cfg.Addrs, s.c.ClientConfig(s.core).Addrs...), 16<<10
+		})
+		blocked, unblock := make(chan struct{}), make(chan struct{})
+		block := sync.OnceFunc(func() { close(blocked); <-unblock })
+		table, err := c.OpenTable(t.Context(), brokertest.StreamOf("s"), client.TableConfig{
+			Interval: time.Minute, OnChange: func(client.TableChange) { block() },
+		})
+		testkit.Must(t, err)
+		testkit.Must(t, table.WaitSynced(brokertest.Bounded(t)))
+		source.storeWords("k=1")
+		for i := range 8 {
+			source.storeWords(fmt.Sprint("large", i, "=", strings.Repeat("x", 16<<10)))
+		}
+		s.copyFrom(source, 0)
+		source.storeWords("k=2")
+		<-blocked
+		source.core.Stop()
+		s.forcePromotion()
+		s.storeWords("after=1")
+		close(unblock)
+		time.Sleep(3 * time.Minute)
+		if value, _ := table.Get("k"); string(value) != "1" || table.Len() != 10 || !table.Synced() {
+			t.Errorf("after the promotion: got k=%s among %d keys, synced %v; want k=1 among 10", value, table.Len(), table.Synced())
+		}
+	})
+}
+
 func TestGoTableEndsOnPermanentErrors(t *testing.T) {
 	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
 		if _, err := s.core.Client().OpenTable(t.Context(), brokertest.StreamOf("s"), client.TableConfig{}); !errors.Is(err, client.ErrNotFound) {
