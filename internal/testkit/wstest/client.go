@@ -9,12 +9,16 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 
 	"github.com/gobwas/ws"
 )
 
 const defaultCredit = 256 << 10
+
+// roundCredit is the default credit of a subscription with latest_per_key.
+const roundCredit = 8 << 10
 
 // Request is a client's message. Client.Start sets its ID.
 type Request struct {
@@ -142,6 +146,9 @@ func (c *Client) Start(r Request) *Call {
 	c.lastID++
 	r.ID = c.lastID
 	call := &Call{client: c, id: r.ID, window: cmp.Or(r.Credit, defaultCredit)}
+	if r.Credit == 0 && strings.Contains(r.Path, "latest_per_key=true") {
+		call.window = roundCredit
+	}
 	c.calls[r.ID] = call
 	c.mu.Unlock()
 	c.send(r)

@@ -19,11 +19,12 @@ func TestOperatorAccessesRecordsWithoutToken(t *testing.T) {
 		}
 	})
 	for _, step := range []struct{ method, query, body, want string }{
-		{http.MethodPost, "", "hello", `"offset":0`},
-		{http.MethodGet, "?from=earliest", "", `"payload":"hello"`},
+		{http.MethodPost, "records?key=k", "hello", `"offset":0`},
+		{http.MethodGet, "records?from=earliest", "", `"payload":"hello"`},
+		{http.MethodGet, "value?key=k", "", "hello"},
 	} {
 		w := httptest.NewRecorder()
-		mux.ServeHTTP(w, httptest.NewRequestWithContext(brokertest.Bounded(t), step.method, "/v1/streams/dev/default/demo/records"+step.query, strings.NewReader(step.body)))
+		mux.ServeHTTP(w, httptest.NewRequestWithContext(brokertest.Bounded(t), step.method, "/v1/streams/dev/default/demo/"+step.query, strings.NewReader(step.body)))
 		if !strings.Contains(w.Body.String(), step.want) {
 			t.Fatalf("%s: status %d: %s", step.method, w.Code, w.Body)
 		}

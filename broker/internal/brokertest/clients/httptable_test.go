@@ -199,7 +199,9 @@ func TestHTTPTableResetsWhenRetentionPassesAnOpenResponse(t *testing.T) {
 		s.deleteKey("k2")
 		want := s.setKeys(2, 1, "b")
 		s.trimFirstShard(4)
-		table.await(want)
+		if table.await(want); s.at == s.core && table.resets != 1 { // a relay can still have the records
+			s.t.Errorf("got %d resets, want 1", table.resets)
+		}
 	})
 }
 
@@ -270,33 +272,36 @@ func TestHTTPTableOfAKafkaProducerHasOneRecordForEachKey(t *testing.T) {
 	})
 }
 
-func TestHTTPSyncedFollowsTheHistory(t *testing.T) {
-	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
-		check := func(counts map[string]int) {
-			t.Helper()
-			for query, want := range counts {
-				events, got := ssetest.NewReader(brokertest.HTTPRequest(t, s.c, s.at, "GET", "events?"+query, "", "")).WithSynced(), -1
-				for e, err := events.Next(); e.Type != "synced"; e, err = events.Next() {
-					if got++; err != nil {
-						t.Fatalf("%s: %v after %d records", query, err, got)
-					}
-				}
-				if got != want {
-					t.Errorf("%s: got %d records before synced, want %d", query, got, want)
-				}
+// wantHistory checks how many records precede the "synced" event, by query.
+func (s *httpSite) wantHistory(counts map[string]int) {
+	t := s.t
+	t.Helper()
+	for query, want := range counts {
+		events, got := ssetest.NewReader(brokertest.HTTPRequest(t, s.c, s.at, "GET", "events?"+query, "", "")).WithSynced(), -1
+		for e, err := events.Next(); e.Type != "synced"; e, err = events.Next() {
+			if got++; err != nil {
+				t.Fatalf("%s: %v after %d records", query, err, got)
 			}
 		}
+		if got != want {
+			t.Errorf("%s: got %d records before synced, want %d", query, got, want)
+		}
+	}
+}
+
+func TestHTTPSyncedFollowsTheHistory(t *testing.T) {
+	eachHTTPSite(t, func(_ *testing.T, s *httpSite) {
 		s.create("Durable", 2)
-		check(map[string]int{"": 0, "from=earliest": 0, "last=3": 0, "key=k1&from=earliest": 0})
+		s.wantHistory(map[string]int{"": 0, "from=earliest": 0, "last=3": 0, "key=k1&from=earliest": 0})
 		s.setKeys(4, 3, "a")
 		s.growTo(4) // the logs end with seals
-		check(map[string]int{"": 0, "from=earliest": 12, "key=k1&from=earliest": 3, "key=k1&last=2": 2, "shard=3&from=earliest": 0})
+		s.wantHistory(map[string]int{"": 0, "from=earliest": 12, "key=k1&from=earliest": 3, "key=k1&last=2": 2, "shard=3&from=earliest": 0})
 		time.Sleep(time.Minute)
 		since := time.Now().UTC().Format(time.RFC3339)
 		s.setKeys(4, 1, "b")
-		check(map[string]int{"from=earliest": 16, "since=" + since: 4, "key_prefix=k&from=earliest": 16, "key=none&from=earliest": 0})
+		s.wantHistory(map[string]int{"from=earliest": 16, "since=" + since: 4, "key_prefix=k&from=earliest": 16, "key=none&from=earliest": 0})
 		s.produceLike(wire.RoutingCRC32, 4, disputedKey(), 1) // replays now merge
-		check(map[string]int{"": 0, "from=earliest": 17})
+		s.wantHistory(map[string]int{"": 0, "from=earliest": 17})
 	})
 }
 

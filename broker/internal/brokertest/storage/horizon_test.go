@@ -152,6 +152,11 @@ func TestHTTPSubscriberLearnsOfExpiredTombstones(t *testing.T) {
 			brokertest.WantSocketEvent(t, events, "gap", `"reason":"purged"`)
 			brokertest.WantSocketEvent(t, events, "", "2")
 
+			table := ssetest.NewReader(brokertest.HTTPRequest(t, s.Cluster, n, "GET", "events?latest_per_key=true", "", old))
+			brokertest.WantSocketEvent(t, table, "start", "")
+			brokertest.WantSocketEvent(t, table, "reset", "")
+			brokertest.WantSocketEvent(t, table, "", "1")
+
 			var page struct{ Next, Horizon uint64 }
 			for _, want := range []uint64{2, 3, 5} {
 				path := fmt.Sprintf("records?limit=1&from=%d~%d", page.Next, page.Horizon)
