@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/brokertest"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -183,25 +184,68 @@ func TestHTTPTableResetsInsteadOfAGap(t *testing.T) {
 					for range cut + 1 {
 						table.step()
 					}
-					table.disconnect()
-					table.wantSynced(want, 1)
+					if table.disconnect(); name == "restored" && cut == 1 { // the id still precedes the skipped offsets
+						table.wantSynced(want, 2)
+					} else {
+						table.wantSynced(want, 1)
+					}
 				}
 			})
 		})
 	}
 }
 
+// createExpiring creates the stream s with an age limit.
+func (s *httpSite) createExpiring(maxAge time.Duration) {
+	brokertest.CreateStream(s.t, s.core, admin.StreamSpec{Name: brokertest.Named("s"), Durability: "Durable", Retention: admin.Retention{MaxAge: admin.Duration(maxAge)}})
+}
+
+// awaitExpiry waits until a shard has no records.
+func (s *httpSite) awaitExpiry(shard int) {
+	s.t.Helper()
+	testkit.Eventually(s.t, "expired records", func() bool {
+		time.Sleep(time.Second)
+		_, page := s.do("GET", fmt.Sprint(streamURL, "records?shard=", shard), "") //nolint:bodyclose // do closes it
+		return strings.Contains(page, `"records":[]`)
+	})
+}
+
 func TestHTTPTableResetsWhenRetentionPassesAnOpenResponse(t *testing.T) {
-	eachHTTPSite(t, func(_ *testing.T, s *httpSite) {
-		s.create("Durable", 1)
-		old, table := s.setKeys(3, 1, "a"), s.openTable("&interval=5s")
+	t.Parallel()
+	withoutStream(t, func(_ *testing.T, s *httpSite) {
+		s.createExpiring(3 * time.Second)
+		old, table := s.setKeys(3, 1, "a"), s.openTable("&interval=25s")
 		table.wantSynced(old, 0)
 		s.deleteKey("k2")
-		want := s.setKeys(2, 1, "b")
-		s.trimFirstShard(4)
-		if table.await(want); s.at == s.core && table.resets != 1 { // a relay can still have the records
-			s.t.Errorf("got %d resets, want 1", table.resets)
+		s.awaitExpiry(0)
+		for table.resets == 0 {
+			table.step()
 		}
+		table.wantSynced(nil, 1)
+	})
+}
+
+// withoutStream runs a test against a standalone broker.
+func withoutStream(t *testing.T, test func(*testing.T, *httpSite)) {
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
+		s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
+		s.at = s.core
+		test(t, s)
+	})
+}
+
+// An id without a tag cannot reveal a restore, just as no id reveals a forced promotion.
+func TestHTTPTableResetsAcrossSkippedOffsets(t *testing.T) {
+	eachHTTPSite(t, func(_ *testing.T, s *httpSite) {
+		s.create("Durable", 1)
+		s.setKeys(3, 1, "a")
+		s.restoreUpTo(2)
+		want, table := s.setKeys(1, 1, "b"), s.openTable("")
+		want["k1"], table.id = "a0", "2"
+		table.wantSynced(want, 1)
+		table.disconnect()
+		table.wantSynced(want, 1)
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/brokertest"
-	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
@@ -118,24 +117,18 @@ func TestHTTPTableSyncsWhileRetentionRemovesRecords(t *testing.T) {
 	})
 }
 
-// The added shard waits for the first, whose record exceeds the credit, while a trim removes its oldest key.
+// The added shard waits for the first, whose record exceeds the credit, while its own record expires.
 func TestWebSocketTableNeedsNoResetForAShardThatItHasNotRead(t *testing.T) {
 	t.Parallel()
-	withLargeRecords(t, 1, 20<<10, func(t *testing.T, s *httpSite) {
+	withoutStream(t, func(t *testing.T, s *httpSite) {
+		s.createExpiring(3 * time.Second)
+		s.postNumbers("large", 1, 2, 20<<10)
 		s.growTo(2)
-		var moved []string
-		for i := 0; len(moved) < 2; i++ {
-			if key := fmt.Append(nil, i); wire.ShardOf(key, true, 2, wire.RoutingModulo) == 1 {
-				moved = append(moved, string(key))
-				s.postNumbers(string(key), len(moved), len(moved)+1, 1)
-			}
-		}
+		s.postNumbers(keyVisiting(map[uint32]uint32{2: 1}), 2, 3, 1)
 		call := brokertest.OpenWebSocket(t, s.c, s.at).Start(wstest.Request{Op: "GET", Path: brokertest.SocketStream + "events?latest_per_key=true"})
-		time.Sleep(time.Second)
-		_, err := s.core.Client().Trim(t.Context(), brokertest.StreamOf("s"), client.Trim{Shard: 1, Before: 1})
-		testkit.Must(t, err)
+		s.awaitExpiry(1)
 		events := ssetest.NewReader(call).WithSynced()
-		for _, want := range [][2]string{{"start", ""}, {"", "xxx"}, {"", "2"}, {"synced", ""}} {
+		for _, want := range [][2]string{{"start", ""}, {"", "1"}, {"synced", ""}} {
 			brokertest.WantSocketEvent(t, events, want[0], want[1])
 		}
 	})

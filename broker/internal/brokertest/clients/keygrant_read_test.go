@@ -149,6 +149,14 @@ func TestKeyGrantReadsOnlyItsKeyOnEveryHTTPRoute(t *testing.T) {
 			brokertest.WantSocketEvent(t, events, "start", "")
 			brokertest.WantSocketEvent(t, events, "", "mine")
 		}),
+		"getStreamValue": func(base, token string) {
+			forbidden("GET demo/value?key=bob")(base, token)
+			forbidden("GET demo/value?key_base64=Ym9i")(base, token)
+			_, body := callDataAPI(t, base, "GET demo/value?key=ann", token)
+			if text, err := io.ReadAll(body); err != nil || string(text) != "mine" {
+				t.Errorf("value: got %q, %v; want mine", text, err)
+			}
+		},
 		"publish":       forbidden("POST demo/records?key=ann"),
 		"countShards":   forbidden("GET demo/shards"),
 		"readToken":     forbidden("POST other/read-token"),
@@ -173,6 +181,7 @@ func TestKeyGrantReadsOnlyItsKeyOnEveryHTTPRoute(t *testing.T) {
 	console.Token = signed
 	cases["readPage"](console.BaseURL, signed)
 	cases["subscribe"](console.BaseURL, signed)
+	cases["getStreamValue"](console.BaseURL, signed)
 	cases["watch"](console.BaseURL, signed)
 	_, err = n.http().ApplyGroup(brokertest.Bounded(t), brokertest.Named("demo"), "g", admin.GroupConfig{})
 	testkit.Must(t, err)

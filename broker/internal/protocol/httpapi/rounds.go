@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/rules/offsetgap"
 	"felix.dev/felix/internal/text/parse"
 )
 
@@ -80,10 +81,11 @@ func (s roundShape) EncodedSize(r stream.Record) (size int) {
 	return size + textShape{}.EncodedSize(r)
 }
 
-// missesChanges reports whether a response without latest_per_key would send a "gap" event before sub's records.
+// missesChanges reports whether a response without latest_per_key would send a "gap" event before sub's records, or whether
+// a forced promotion lies ahead. That can have lost the successor of a record that an interrupted round omitted.
 func (f *follower) missesChanges(i int, from wire.Start, sub *subscription) bool {
 	_, found := f.findGap(i, from, sub.StartOffset())
-	return found || sub.missedTombstones
+	return found || sub.missedTombstones || offsetgap.LatestEnd(max(sub.LiveOffset(), sub.Shard().Mark())) > sub.StartOffset() && from != earliest
 }
 
 // beginRounds returns errReset if the client's keys cannot be brought up to date. Otherwise it moves f.from to the
