@@ -130,6 +130,19 @@ func TestGoTableRebuildsItself(t *testing.T) {
 	}
 }
 
+func TestGoTableOfAMemoryStreamIsEmptyAfterARestart(t *testing.T) {
+	eachHTTPSite(t, func(_ *testing.T, s *httpSite) {
+		s.create("Memory", 2)
+		s.storeWords("a=1 b=1")
+		table := s.watchTable(s.at.Client(), client.TableConfig{})
+		table.want("a=1 b=1", "a=1 b=1")
+		s.core.Stop()
+		s.core.Start()
+		time.Sleep(time.Minute)
+		table.want("", "a b")
+	})
+}
+
 func TestGoTableRemovesKeysWhoseTombstonesItMissed(t *testing.T) {
 	for name, lose := range map[string]func(*httpSite){
 		"expired": func(s *httpSite) { s.awaitPurge("b=1 c=2") },
