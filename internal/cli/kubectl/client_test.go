@@ -44,6 +44,16 @@ func TestSub(t *testing.T) {
 	if r := w.run("sub", "--via=pod", "--wire", "other/ns/stream", "--broker", "felix"); r.status != 2 || r.stdout != "one\n" || r.stderr != "felix: forbidden\n" {
 		t.Errorf("what felix sub ends with is not passed on: %+v", r)
 	}
+	w.OnPod = func(p *corev1.Pod) {
+		kubelet(0)(p)
+		made = p.DeepCopy()
+	}
+	w.SetLog("felix-sub-3", "put k v\n")
+	w.ok("sub", "--via=pod", "orders", "--latest-per-key", "--interval", "2s")
+	if got, want := strings.Join(made.Spec.Containers[0].Args, " "), "--latest-per-key --interval 2s"; !strings.Contains(got, want) {
+		t.Errorf("arguments of the client pod: got %q, want them to contain %q", got, want)
+	}
+	w.fails("--checkpoint names a file on this host", "sub", "--via=pod", "orders", "--", "--checkpoint=pos")
 	w.fails("there is no FelixStream nothing", "sub", "nothing")
 	w.fails("--wire and --broker must be used together", "sub", "--via=pod", "--wire", "a/b/c")
 }

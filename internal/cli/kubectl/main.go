@@ -56,6 +56,9 @@ type pipeWriter struct {
 	stop context.CancelCauseFunc
 }
 
+// Unwrap returns standard output, which `felix sub` syncs if it is a file and resizes if it is a pipe.
+func (p *pipeWriter) Unwrap() io.Writer { return p.w }
+
 func (p *pipeWriter) Write(b []byte) (int, error) {
 	n, err := p.w.Write(b)
 	if errors.Is(err, syscall.EPIPE) {

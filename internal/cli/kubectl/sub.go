@@ -16,6 +16,7 @@ With --group, COMMAND runs on this host for each record, with the payload on sta
 acknowledges the record. COMMAND requires a port-forward.` + connectionHelp,
 		Example: `  kubectl felix sub orders
   kubectl felix sub orders --from earliest --to-end --account shop
+  kubectl felix sub prices --latest-per-key --interval 1s
   kubectl felix sub orders --group billing -- ./bill.sh
   kubectl felix sub orders -o json -- --shard 2 --skip-lost`,
 	}
@@ -25,6 +26,8 @@ acknowledges the record. COMMAND requires a port-forward.` + connectionHelp,
 	group := cmd.Flags().String("group", "", "share the records with this consumer group, and acknowledge each after printing it or after COMMAND succeeds")
 	count := cmd.Flags().String("count", "", "exit after this many records")
 	end := cmd.Flags().Bool("to-end", false, "exit after the last record that existed when the subscription started")
+	latest := cmd.Flags().Bool("latest-per-key", false, "print only the latest record of each key; starts at earliest by default")
+	interval := cmd.Flags().Duration("interval", 0, "with --latest-per-key, print a shard's changes at most this often (default no delay)")
 	output := outputFlag(cmd, "text", "json", "raw")
 	a.registerStreamCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -42,6 +45,12 @@ acknowledges the record. COMMAND requires a port-forward.` + connectionHelp,
 			}
 			f.via = viaForward
 		}
+		if slices.ContainsFunc(passthrough, func(arg string) bool { return arg == "--checkpoint" || strings.HasPrefix(arg, "--checkpoint=") }) {
+			if f.via == viaPod {
+				return usagef("--checkpoint names a file on this host, so it cannot be combined with --via pod")
+			}
+			f.via = viaForward
+		}
 		pass := []string{"--quiet"}
 		if cmd.Flags().Changed("from") { // felix sub rejects --from together with --group or --since
 			pass = append(pass, "--from", *from)
@@ -54,6 +63,12 @@ acknowledges the record. COMMAND requires a port-forward.` + connectionHelp,
 		}
 		if *end {
 			pass = append(pass, "--to-end")
+		}
+		if *latest {
+			pass = append(pass, "--latest-per-key")
+		}
+		if cmd.Flags().Changed("interval") {
+			pass = append(pass, "--interval", interval.String())
 		}
 		if *output != "" {
 			pass = append(pass, "--output", *output)
