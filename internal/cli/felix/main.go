@@ -5,7 +5,9 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"felix.dev/felix/internal/cli/settings"
 )
@@ -20,9 +22,14 @@ type Env struct {
 
 	// holdSIGPIPE, if set, makes writes to a closed pipe fail instead of ending the process, until release is called.
 	holdSIGPIPE func() (release func())
+	// holdSecondSignal, if set, makes a second SIGINT or SIGTERM harmless until repeatedSignalDelay after the first.
+	holdSecondSignal func()
 	// terminationLog is the file in which serve records its failure, if that file exists.
 	terminationLog string
 }
+
+// repeatedSignalDelay covers the two copies of one signal that timeout(1) sends, to the process and then to its group.
+const repeatedSignalDelay = time.Second
 
 // Main runs the command line of this process and returns its exit status.
 //
@@ -30,11 +37,17 @@ type Env struct {
 func Main(version string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop)
+	var held atomic.Bool
+	context.AfterFunc(ctx, func() {
+		if held.Load() {
+			time.Sleep(repeatedSignalDelay)
+		}
+		stop()
+	})
 	env := Env{
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
 		Sources: settings.SystemSources(), Version: version, Program: os.Args[0], holdSIGPIPE: holdSIGPIPE,
-		terminationLog: kubernetesTerminationLog,
+		holdSecondSignal: func() { held.Store(true) }, terminationLog: kubernetesTerminationLog,
 	}
 	return Run(ctx, env, os.Args[1:])
 }

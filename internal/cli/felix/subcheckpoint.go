@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -20,6 +21,9 @@ func (o *subOptions) continueAt(at client.Checkpoint) {
 
 // openCheckpoint opens the file of --checkpoint, and makes the subscription continue at its position.
 func (r *subRun) openCheckpoint() error {
+	if hold := r.app.env.holdSecondSignal; hold != nil { // so that the last save can finish
+		hold()
+	}
 	o := r.opts
 	file, at, err := openCheckpointFile(o.checkpointPath, selection{formatStream(r.stream.Namespace, r.stream.Name), o.shard, o.keys})
 	if r.file = file; err == nil && !at.IsZero() {
@@ -75,7 +79,16 @@ type checkpointError struct {
 	file string // empty if --from had the checkpoint
 }
 
-func (e checkpointError) Error() string { return withoutOffsetAdvice(e.error) }
+// Error omits the client's advice, which names an offset of one shard.
+func (e checkpointError) Error() string {
+	text := withoutOffsetAdvice(e.error)
+	if cursor, ok := errors.AsType[*client.CursorError](e.error); ok {
+		cause, _, _ := strings.Cut(cursor.Error(), "; ")
+		return strings.ReplaceAll(text, cursor.Error(), cause)
+	}
+	return text
+}
+
 func (e checkpointError) Unwrap() error { return e.error }
 
 // restartAdvice returns the remedy for a position that the stream no longer has.
