@@ -86,7 +86,7 @@ var allowedModules = map[string][]string{
 		"golang.org/x/sync", "k8s.io/api/authentication/v1", "k8s.io/api/authorization/v1", "k8s.io/apimachinery", "k8s.io/client-go/rest",
 		"github.com/hashicorp/golang-lru/v2",
 	},
-	"broker/stream":    {"github.com/cespare/xxhash/v2", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/time"},
+	"broker/stream":    {"github.com/cespare/xxhash/v2", "github.com/tidwall/btree", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/time"},
 	"broker/placement": {},
 	"broker/quorum":    {"github.com/hashicorp/go-hclog", "github.com/hashicorp/raft", "github.com/hashicorp/raft-boltdb/v2", "go.etcd.io/bbolt"},
 }
