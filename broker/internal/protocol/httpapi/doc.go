@@ -10,6 +10,7 @@
 //     as its id. A response that covers several shards adds the other shards' offsets while it copies the event.
 //   - A response has records of one incarnation of its stream.
 //   - Events are written whole, one at a time, so every id describes exactly the records before it.
+//   - With latest_per_key, no event id passes missed changes until a "reset" event has been written.
 //   - An EventSource never receives an error status for a retryable error, because it would stop reconnecting.
 //   - URLs and headers are not logged, because they contain tokens.
 //
