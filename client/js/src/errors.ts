@@ -39,6 +39,16 @@ export function clientError(code: string, retry: RetryClass, message: string): F
   return new FelixError({ code, retry, message });
 }
 
+/** @internal */
+export function latestUnsupported(): FelixError {
+  return clientError("unsupported", "fatal", "the broker does not support latestPerKey or tables; upgrade it");
+}
+
+/** @internal Replaces an older broker's rejection of the parameters of latestPerKey, which names no remedy. */
+export function explainUnsupported(error: Error): Error {
+  return /^unknown query parameter "(latest_per_key|interval)"/.test(error.message) ? latestUnsupported() : error;
+}
+
 /** @internal Reports whether another attempt can succeed, possibly with a new token. */
 export function isTransient(error: FelixError): boolean {
   return error.code === "unauthenticated" || ["retry", "retry_after", "redirect", "outcome_unknown"].includes(error.retry);

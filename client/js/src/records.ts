@@ -1,5 +1,5 @@
 import { type Content, contentOf } from "./encoding.js";
-import { clientError, type FelixError } from "./errors.js";
+import { type FelixError, latestUnsupported } from "./errors.js";
 
 export interface StreamRecord {
   type: "record";
@@ -83,10 +83,10 @@ export function decodeWithSynced(type: string, data: unknown): StreamEvent | Syn
   return type === "synced" ? { type } : decodeEvent(type, data);
 }
 
-/** @internal An older broker ignores `latest_per_key`, so its start event must confirm the option. */
+/** @internal Requires the start event to confirm that `latest_per_key` is in effect. */
 export function decodeLatest(type: string, data: unknown): LatestEvent | FelixError | undefined {
   if (type === "start" && !(data as { latest_per_key?: boolean }).latest_per_key) {
-    return clientError("unsupported", "fatal", "the broker does not support latestPerKey or tables; upgrade it");
+    return latestUnsupported();
   }
   return type === "reset" ? { type } : decodeWithSynced(type, data);
 }

@@ -1,6 +1,6 @@
 import type { Connection } from "./connection.js";
 import { parseExact } from "./encoding.js";
-import { asError, clientError, type ErrorBody, FelixError, isTransient } from "./errors.js";
+import { asError, clientError, type ErrorBody, explainUnsupported, FelixError, isTransient } from "./errors.js";
 import { EventParser } from "./events.js";
 import type { Socket } from "./socket.js";
 import { backoff, Condition, until } from "./wait.js";
@@ -71,7 +71,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
     this.ready = new Promise((resolve, reject) => {
       this.#onStart = resolve;
       connection.run(this.#controller, () => this.#follow()).catch((thrown: unknown) => {
-        const error = asError(thrown);
+        const error = explainUnsupported(asError(thrown));
         signal?.removeEventListener("abort", close);
         reject(error);
         if (error instanceof FelixError && error.code === "closed") {

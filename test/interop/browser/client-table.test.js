@@ -29,7 +29,7 @@ function script(t, options) {
     run,
     stream: client.stream("s"),
     send: (...events) => act(({ id, socket }) => socket.data(id, events.join("")), 200),
-    fail: (code) => act(({ id, socket }) => socket.fail(id, code, "fatal"), 200),
+    fail: (code, message = code) => act(({ id, socket }) => socket.end(id, { status: 400, error: { code, message, retry: "fatal" } }), 200),
     disconnect: () => act(({ socket }) => socket.onclose(), 11_000),
   };
 }
@@ -47,15 +47,15 @@ test("synced and reset reach only the subscriptions that ask for them", async (t
   assert.deepEqual(sent, [["format=json", 262_144, {}], ["format=json", 262_144, {}], ["format=json&latest_per_key=true&interval=250ms", 16_384, {}]]);
 });
 
-test("a broker that ignores latest_per_key causes an error before any record", async (t) => {
-  const { stream, send } = script(t);
+test("a broker that ignores or rejects latest_per_key causes an error before any record", async (t) => {
+  const { stream, send, fail } = script(t);
   const subscription = stream.subscribe({ latestPerKey: true });
   await send(notice("start", {}, "7"), put(7, "a", "1"));
   await assert.rejects(subscription.ready, { code: "unsupported" });
   await assert.rejects(subscription.next(), { code: "unsupported" });
   assert.equal(subscription.position, undefined);
   const table = stream.table();
-  await send(notice("start"), put(7, "a", "1"));
+  await fail("invalid_request", 'unknown query parameter "latest_per_key"; supported: shard, from');
   await assert.rejects(table.ready, { code: "unsupported" });
   assert.deepEqual(stateOf(table), [{}, false, "unsupported"]);
 });
