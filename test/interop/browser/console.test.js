@@ -192,6 +192,48 @@ describeInBrowsers("console on a standalone broker", (launch) => {
     await showsInAnyOrder(["first", "longer key", "other", "other again", "second", "third"]);
   });
 
+  test("a compacted stream shows its current values, and its records with keys and deletions", async (t) => {
+    await broker.create("prices", { compaction: { enabled: true, max_lag: "1ms" } });
+    const publish = (payload, key) => broker.publish("prices", payload, key);
+    const remove = (key) => broker.request("POST", `streams/dev/default/prices/records?key=${key}&tombstone=true`);
+    await publish(html, encodeURIComponent(html));
+    await publish("4.20", "jam");
+    await broker.request("POST", "streams/dev/default/prices/records?key=tea", range(0, 510).join("\n"), "application/x-ndjson");
+    await publish("keyless");
+    await remove("rye");
+    const page = await openStream(t, "prices");
+    const showsValues = (title, values) => showsColumn(page, "Current values", title, values);
+    await showsValues("Key", [html, "jam", "tea"]);
+    await showsValues("Value", [html, "4.20", "509"]);
+    await shows(page, /Records\s+≤ 514[^]*live 3 keys/);
+    assert.equal(await page.locator("main img, main script").count(), 0);
+    await screenshot(page, "values");
+
+    await eventually(async () => assert.equal((await broker.request("GET", "streams/dev/default/prices/records?from=earliest")).records.length, 5));
+    await click(page, "Records");
+    await showsColumn(page, "Records", "Key", ["rye", "none", "tea", "jam", html]);
+    await showsColumn(page, "Records", "Payload", ["deleted", "keyless", "509", "4.20", html]);
+    await screenshot(page, "tombstone");
+
+    await click(page, "Current values");
+    await showsValues("Key", [html, "jam", "tea"]);
+    await Promise.all([remove("jam"), publish("17.50", "tea"), publish("first", "%FE"), publish("second", "%FF")]);
+    await showsValues("Value", ["first", "second", html, "17.50"]);
+    const { subscriptions } = await broker.request("GET", "subscriptions?stream=dev/default/prices");
+    assert.equal(subscriptions.length, 1); // the hidden view has none
+    await broker.request("DELETE", `subscriptions/${subscriptions[0].id}`);
+    await remove("%FE");
+    await showsValues("Key", ["ff", html, "tea"]);
+
+    const input = range(1000, 1500).map((i) => JSON.stringify({ key: `sku/${i}`, payload: "1" })).join("\n");
+    sandbox.run(felix, ["pub", "prices", "--from-json"], { input });
+    await shows(page, /more than 500 keys/);
+    assert.equal((await column(page, "Current values", "Key")).length, 500);
+    await page.getByLabel("Key prefix").fill("sku/149");
+    await click(page, "Filter");
+    await showsValues("Key", range(1490, 1500).map((i) => `sku/${i}`));
+  });
+
   test("the broker pages, sorts and filters the stream list", async (t) => {
     const names = range(100, 160).map((i) => `many-${i}`);
     for (const name of names) {

@@ -116,7 +116,9 @@ async function readPage(path, shard, from, signal, withRecords = true) {
 function rowOf(shard, { record, ...letter }) {
   const text = (base64 = "") => decodeText(base64);
   const headers = record?.headers?.map((header) => ({ ...header, value: text(header.value_base64) }));
-  return { ...letter, record: record && preview({ ...record, shard, offset: letter.offset, headers, key: text(record.key_base64), payload: text(record.payload_base64) }) };
+  const key = record?.key_base64 && text(record.key_base64);
+  const shown = record && preview({ ...record, shard, offset: letter.offset, headers, key, payload: text(record.payload_base64) });
+  return { ...letter, record: shown && { ...shown, notes: [shown.key && `key: ${shown.key}`, shown.notes].filter(Boolean).join(" · ") } };
 }
 
 /**

@@ -3,6 +3,7 @@
 import { describe, request } from "./api.js";
 import { h, update } from "./dom.js";
 import { layoutPicker, preview, recordTable } from "./recordtable.js";
+import { isCompacted } from "./summary.js";
 import { tail } from "./tail.js";
 import { badge, button, empty, form, notice } from "./widgets.js";
 
@@ -233,8 +234,8 @@ function recentQuery(stream, shard, filter) {
   const shards = shard ? [stream.shards[Number(shard)]] : stream.shards;
   const back = BigInt(Math.ceil(recentRecords / shards.length));
   const selection = { ...filter, ...(shard && { shard }) };
-  if (isFiltered(filter)) {
-    // "last" counts in each shard, and an exact key is usually in only one.
+  if (isFiltered(filter) || (isCompacted(stream) && !shards.some((s) => s.error))) {
+    // "last" counts records instead of offsets. It counts in each shard, and an exact key is usually in only one.
     return new URLSearchParams({ ...selection, last: String(filter.key ? recentRecords : back) });
   }
   const offsets = shards.map((s) => (s.next_offset - back > s.oldest_offset ? s.next_offset - back : s.oldest_offset));

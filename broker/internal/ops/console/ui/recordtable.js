@@ -3,10 +3,11 @@
 import { h } from "./dom.js";
 import { bytes, count } from "./format.js";
 import { layOut } from "./layout.js";
-import { table } from "./widgets.js";
+import { badge, hint, table } from "./widgets.js";
 
 /** @import { Layout } from "./layout.js" */
 /** @import { StreamRecord } from "./types.js" */
+/** @import { Column } from "./widgets.js" */
 /** @typedef {ReturnType<typeof preview>} Preview */
 
 const maxCharacters = 4096;
@@ -46,11 +47,13 @@ export function decodeText(base64) {
  * @param {StreamRecord} record
  */
 export function preview(record) {
-  const key = record.key ?? hex(record.key_base64 ?? "");
+  const key = record.key ?? (record.key_base64 && hex(record.key_base64));
   const payload = record.payload ?? hex(record.payload_base64 ?? "");
+  const deleted = key !== undefined && !!record.null;
   const headers = (record.headers ?? []).map((header) => `${header.name}: ${header.null ? "null" : (header.value ?? hex(header.value_base64 ?? ""))}`);
-  const notes = [record.payload === undefined && payload && "binary", !payload && (record.null ? "null" : "empty"), key && `key: ${key}`, ...headers];
-  return { shard: record.shard, offset: record.offset, time: record.time, payload: truncate(payload), notes: truncate(notes.filter(Boolean).join(" · ")) };
+  const binary = [record.key === undefined && key && "binary key", record.payload === undefined && payload && "binary"];
+  const notes = truncate([...binary, !payload && !deleted && (record.null ? "null" : "empty"), ...headers].filter(Boolean).join(" · "));
+  return { shard: record.shard, offset: record.offset, time: record.time, key: key && truncate(key), payload: truncate(payload), deleted, notes };
 }
 
 /** Returns a control that selects a Layout. */
@@ -60,7 +63,13 @@ export function layoutPicker() {
 }
 
 /** @type {(record: Preview, layout: Layout) => HTMLElement} */
-export const payloadCell = (r, layout) => h("div", { class: `row ${layout}` }, h("pre", { class: "grow" }, layOut(r.payload, layout)), r.notes && h("small", { class: "muted" }, r.notes));
+export function payloadCell(r, layout) {
+  const content = r.deleted ? badge("warn", "deleted") : h("pre", { class: "grow" }, layOut(r.payload, layout));
+  return h("div", { class: `row ${layout}` }, content, r.notes && h("small", { class: "muted" }, r.notes));
+}
+
+/** @type {Column<Preview>} */
+export const keyColumn = { title: "Key", cell: (r) => (r.key ? h("pre", { class: "key" }, r.key) : hint(r.key === "" ? "empty" : "none")) };
 
 /**
  * @param {Preview[]} records
@@ -71,6 +80,7 @@ export function recordTable(records, layout) {
     { title: "Shard", numeric: true, cell: (r) => String(r.shard) },
     { title: "Offset", numeric: true, cell: (r) => String(r.offset) },
     { title: "Time", cell: (r) => (r.time ? h("time", { datetime: r.time, title: r.time }, new Date(r.time).toTimeString().slice(0, 8)) : "–") },
+    ...(records.some((r) => r.key !== undefined) ? [keyColumn] : []),
     { title: "Payload", cell: (r) => payloadCell(r, layout) },
   ]);
 }

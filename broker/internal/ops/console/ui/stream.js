@@ -9,8 +9,9 @@ import { publishForm } from "./publish.js";
 import { rateHistory, sample } from "./rates.js";
 import { RecordView } from "./records.js";
 import { settings } from "./settings.js";
-import { health, storageFigures, summarize } from "./summary.js";
-import { hint, stats, table } from "./widgets.js";
+import { health, isCompacted, storageFigures, summarize } from "./summary.js";
+import { ValueView } from "./values.js";
+import { button, hint, stats, table } from "./widgets.js";
 
 /** @import { Name, Shard, Stream } from "./types.js" */
 
@@ -20,7 +21,7 @@ import { hint, stats, table } from "./widgets.js";
  */
 export function streamPage(signal, name) {
   const path = `v1/streams/${encodeName(name)}`;
-  const records = new RecordView(path, signal);
+  const records = viewSwitch(path, signal);
   const tools = h("div", { class: "columns", hidden: "" }, records.element, publishForm(path, signal));
   const shards = h("section", { class: "stack shards" });
 
@@ -38,6 +39,46 @@ export function streamPage(signal, name) {
     return [overview(stream)];
   });
   return [h("h1", {}, fullName(name)), summary.element, tools, shards];
+}
+
+/**
+ * Shows either the records or the current values. Only the visible view has a subscription.
+ * @param {string} path
+ * @param {AbortSignal} pageSignal
+ */
+function viewSwitch(path, pageSignal) {
+  const choices = [
+    { View: RecordView, tab: button("Records", () => open(RecordView)) },
+    { View: ValueView, tab: button("Current values", () => open(ValueView)) },
+  ];
+  const content = h("div", { class: "stack" });
+  let visible = new AbortController();
+  /** @type {RecordView | ValueView | undefined} */
+  let view;
+  /** @type {Stream} */
+  let latest;
+
+  /** @param {typeof RecordView | typeof ValueView} View */
+  function open(View) {
+    visible.abort();
+    visible = new AbortController();
+    view = new View(path, AbortSignal.any([pageSignal, visible.signal]));
+    choices.forEach((choice) => choice.tab.setAttribute("aria-pressed", String(choice.View === View)));
+    content.replaceChildren(view.element);
+    view.setStream(latest);
+  }
+
+  /** @param {Stream} stream */
+  function setStream(stream) {
+    latest = stream;
+    if (view) {
+      view.setStream(stream);
+    } else {
+      open(isCompacted(stream) ? ValueView : RecordView);
+    }
+  }
+
+  return { element: h("div", { class: "stack" }, h("div", { class: "row" }, ...choices.map((choice) => choice.tab)), content), setStream };
 }
 
 /** @param {Stream} stream */

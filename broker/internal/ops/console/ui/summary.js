@@ -6,14 +6,21 @@ import { badge } from "./widgets.js";
 
 /** @import { Shard, Stream } from "./types.js" */
 
+/**
+ * Reports whether compaction removes records, so that the stream can have fewer records than offsets.
+ * @param {Stream} stream
+ */
+export const isCompacted = (stream) => !!stream.spec.compaction?.enabled || stream.shards.some((s) => s.compaction);
+
 /** @param {Stream} stream */
 export function summarize(stream) {
   /** @param {(shard: Shard) => number} value */
   const sum = (value) => stream.shards.reduce((total, shard) => total + value(shard), 0);
   const latest = rateHistory(stream).at(-1);
+  const offsets = sum((s) => Number(s.next_offset - s.oldest_offset - (s.gap_offsets ?? 0n)));
   return {
     rate: latest && !stream.shards.some((s) => s.error) ? count(latest.rate) : "–",
-    records: count(sum((s) => Number(s.next_offset - s.oldest_offset - (s.gap_offsets ?? 0n)))),
+    records: `${offsets > 0 && isCompacted(stream) ? "≤ " : ""}${count(offsets)}`,
     size: bytes(sum((s) => s.log_bytes || s.tail_bytes)),
     subscriptions: count(sum((s) => s.subscriptions)),
   };

@@ -13,11 +13,17 @@ import { sleep } from "./poll.js";
  * @property {(message: string) => void} skipped
  */
 
-const retryMs = 1000;
+export const retryMs = 1000;
 // Several of the broker's keep-alive intervals.
 const silenceMs = 60_000;
 // Above this rate the console skips ahead, so that it does not become the stream's slowest subscriber.
 const maxRecordsPerSecond = 2000;
+
+/**
+ * An expired token is retried, because a proxy may renew it. Otherwise the retry ends the session.
+ * @param {unknown} error
+ */
+export const isPermanent = (error) => error instanceof BrokerError && error.retry === "fatal" && error.code !== "unauthenticated";
 
 /**
  * Delivers a stream's records until `signal` aborts or the broker reports a permanent error.
@@ -42,8 +48,7 @@ export async function tail(path, query, signal, listener) {
       } else if (error instanceof BrokerError && error.code === "limit_exceeded" && error.reason === "key_filter" && query.has("last")) {
         resumeAt(query, "latest");
         listener.skipped("The search for earlier matches took too long. Showing new records. Use Seek to read the others.");
-      } else if (error instanceof BrokerError && error.retry === "fatal" && error.code !== "unauthenticated") {
-        // An expired token is retried, because a proxy may renew it. Otherwise the retry ends the session.
+      } else if (isPermanent(error)) {
         listener.state("failed", describe(error));
         return;
       } else {

@@ -7,7 +7,7 @@ export interface Name {
 }
 
 export interface Stream {
-  spec: Name & { durability: string };
+  spec: Name & { durability: string; compaction?: { enabled?: boolean } };
   incarnation: string;
   shards: Shard[];
 }
