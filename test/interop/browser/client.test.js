@@ -45,15 +45,39 @@ describe("JavaScript client", () => {
     return connect(t).stream(name);
   }
 
-  test("the manual's program type-checks against the package and runs", async () => {
+  test("the manual's programs type-check against the package and run", async () => {
     await broker.create("inbox", {});
-    const [, program] = /```js\n([^]*?)```/.exec(readFileSync(join(root, "docs/start/javascript.md"), "utf8"));
-    writeFileSync(join(sandbox.dir, "hello.mjs"), program.replace("http://127.0.0.1:5080", url));
+    await broker.create("prices", { compaction: { enabled: true } });
+    const manual = readFileSync(join(root, "docs/start/javascript.md"), "utf8");
+    const programs = [...manual.matchAll(/```js\n(import [^]*?)```[^]*?```text\n([^]*?)\n```/g)].map(([, code, output], i) => ({ file: `program${i}.mjs`, code, output }));
+    assert.equal(programs.length, 2);
+    programs.forEach(({ file, code }) => writeFileSync(join(sandbox.dir, file), code.replace("http://127.0.0.1:5080", url)));
     writeFileSync(join(sandbox.dir, "process.d.ts"), "declare const process: { env: { TOKEN: string } };");
     const flags = ["--strict", "--checkJs", "--noEmit", "--skipDefaultLibCheck", "--module", "nodenext", "--target", "es2022"];
-    sandbox.run(join(root, "test/interop/browser/node_modules/.bin/tsc"), [...flags, "hello.mjs", "process.d.ts"]);
-    const output = sandbox.run(process.execPath, ["--experimental-websocket", "hello.mjs"], { env: { ...sandbox.env, TOKEN: broker.token } });
-    assert.equal(output, "0n your order has shipped");
+    sandbox.run(join(root, "test/interop/browser/node_modules/.bin/tsc"), [...flags, ...programs.map(({ file }) => file), "process.d.ts"]);
+    for (const { file, output } of programs) {
+      assert.equal(sandbox.run(process.execPath, ["--experimental-websocket", file], { env: { ...sandbox.env, TOKEN: broker.token } }), output);
+    }
+  });
+
+  test("latestPerKey, value and a table read the current values of all shards", async (t) => {
+    const stream = await newStream(t, "current", { shards: 3 });
+    const binary = Uint8Array.of(255);
+    await Promise.all(["a", "b", binary].flatMap((key) => ["old", "new"].map((payload) => stream.publish(payload, { key }))));
+    assert.deepEqual((await take(stream.subscribe({ from: "earliest", synced: true }), 7)).map(({ type }) => type), [...Array(6).fill("record"), "synced"]);
+    const latest = stream.subscribe({ latestPerKey: true, interval: 10, after: null });
+    assert.deepEqual((await take(latest, 4)).map((event) => event.payload?.text() ?? event.type), ["new", "new", "new", "synced"]);
+    await stream.publish("", { key: "b", tombstone: true });
+    const [deletion] = await take(stream.subscribe({ latestPerKey: true, after: latest.position }), 1);
+    assert.deepEqual([deletion.key, deletion.tombstone], ["b", true]);
+
+    const table = stream.table();
+    await table.ready;
+    const values = await Promise.all(["a", binary, "b", "absent"].map((key) => stream.value(key)));
+    assert.deepEqual(values.map((record) => record?.payload.text()), ["new", "new", undefined, undefined]);
+    assert.deepEqual([table.size, table.get("a").offset, table.get(binary).offset], [2, values[0].offset, values[1].offset]);
+    await assert.rejects(connect(t).stream("absent").value("a"), { code: "not_found" });
+    await assert.rejects(connect(t).stream("absent").table().ready, { code: "not_found" });
   });
 
   test("keys, headers and payloads keep their bytes", async (t) => {
