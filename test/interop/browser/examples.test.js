@@ -4,10 +4,12 @@ import assert from "node:assert/strict";
 import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { describeInBrowsers, open, screenshot, shows } from "./support/browser.js";
+import { setTimeout as sleep } from "node:timers/promises";
+import { column, describeInBrowsers, open, screenshot, shows } from "./support/browser.js";
 import { felix } from "./support/felix.js";
 import { eventually, freePort, root, Sandbox, which } from "./support/host.js";
-import { assertNoGap, awaitRefusal, observeFeeds } from "./support/observer.js";
+import { startLink } from "./support/link.js";
+import { assertNoGap, awaitRefusal, observed, observeFeeds } from "./support/observer.js";
 import { findFiles } from "./support/pages.js";
 
 /** Starts PostgreSQL on a Unix socket in the sandbox, and returns its connection string. */
@@ -44,11 +46,16 @@ class Example {
     return { url, api: `http://127.0.0.1:${env.API_PORT}` };
   }
 
+  /** Returns the pid and arguments of the script's child whose command line matches a pattern. */
+  findChild(pattern) {
+    return new RegExp(`^ *${this.script.pid} +(\\d+) ${pattern}`, "m").exec(this.sandbox.run("ps", ["-Aww", "-o", "ppid,pid,args"]));
+  }
+
   /** Stops the script's broker, and starts it with the same arguments once the page has failed to connect. */
-  async restartBroker(page) {
-    const findBroker = () => new RegExp(`^ *${this.script.pid} +(\\d+) .*/felix (serve .*)`, "m").exec(this.sandbox.run("ps", ["-Aww", "-o", "ppid,pid,args"]));
+  async restartBroker(page, signal = "SIGTERM") {
+    const findBroker = () => this.findChild(".*/felix (serve .*)");
     const [, pid, args] = findBroker() ?? assert.fail("run.sh has not started a broker");
-    process.kill(Number(pid), "SIGTERM");
+    process.kill(Number(pid), signal);
     await eventually(() => assert.equal(findBroker(), null));
     await awaitRefusal(page);
     const broker = this.sandbox.start(felix, args.split(" "), { cwd: join(this.temp, readdirSync(this.temp)[0]) });
@@ -109,7 +116,64 @@ async function notifications(example, openPage) {
   await assertNoGap(ann);
 }
 
-const scenarios = { "postgres-web": postgresWeb, notifications };
+/** The board equals the log after the tutorial's commands, a crash, and an absence in which a tombstone expires. */
+async function priceBoard(example, openPage, t) {
+  const apiPort = await freePort();
+  const link = await startLink(apiPort);
+  t.after(() => link.close());
+  const { url } = await example.start({ API_PORT: apiPort, PUBLIC_API_URL: link.url });
+  const env = { ...example.sandbox.env, FELIX_CONTEXT: /FELIX_CONTEXT=(\S+)/.exec(example.script.output)[1] };
+  const cli = (...args) => example.sandbox.run(felix, args, { env, maxBuffer: 16 << 20 });
+  const readLog = () => cli("sub", "prices", "--from", "earliest", "--to-end", "--json").split("\n").map((line) => JSON.parse(line));
+  const page = await openPage(url);
+  const readBoard = () => page.locator("tbody").evaluate(({ rows }) => Object.fromEntries([...rows].map(({ cells }) => [cells[0].textContent, cells[1].textContent])));
+
+  /** Waits for a simulated change, and compares the board with the log while the server is suspended. */
+  async function assertCurrent() {
+    await shows(page, /Live/);
+    const before = await readBoard();
+    await eventually(async () => assert.notDeepEqual(await readBoard(), before));
+    const server = Number(example.findChild(".*/server.mjs ")[1]);
+    process.kill(server, "SIGSTOP");
+    await eventually(async () => {
+      const latest = [...new Map(readLog().map((record) => [record.key, record])).values()];
+      assert.deepEqual(await readBoard(), Object.fromEntries(latest.filter((record) => !record.null).map(({ key, payload }) => [key, payload])));
+    }).finally(() => process.kill(server, "SIGCONT"));
+  }
+
+  await assertCurrent();
+  await screenshot(page, "price-board");
+  const commands = readFileSync(join(root, "docs/start/price-board.md"), "utf8").match(/.*bin\/felix pub .*/g);
+  for (const [i, price] of ["912.50", "10000", undefined].entries()) {
+    example.sandbox.run("sh", ["-ec", commands[i]], { env, cwd: root });
+    await eventually(async () => assert.equal((await readBoard()).saffron, price));
+  }
+
+  ["<b>salt</b>", "mace"].forEach((key) => cli("pub", "prices", "--key", key, "1"));
+  await shows(page, /<b>salt<\/b>[^]*mace/);
+  await example.restartBroker(page, "SIGKILL");
+  cli("pub", "prices", "--key", "<b>salt</b>", "--tombstone");
+  await assertCurrent();
+
+  link.setOffline(true);
+  await shows(page, /Updating/);
+  const { resets } = await observed(page);
+  cli("pub", "prices", "--key", "mace", "--tombstone");
+  assert.ok(readLog().some((record) => record.key === "mace" && record.null));
+  cli("stream", "update", "prices", "--compaction-max-lag", "1ms", "--tombstone-lifetime", "1s");
+  await eventually(async () => {
+    await sleep(1000);
+    assert.deepEqual(readLog().filter((record) => record.key === "mace"), [], "the value and its tombstone must be purged");
+  });
+  assert.ok((await column(page, "Prices", "Product")).includes("mace"));
+  link.setOffline(false);
+  await page.evaluate(() => dispatchEvent(new Event("online")));
+  await assertCurrent();
+  assert.ok((await observed(page)).resets > resets, "the broker must have sent a reset");
+  await assertNoGap(page);
+}
+
+const scenarios = { "postgres-web": postgresWeb, notifications, "price-board": priceBoard };
 
 test("every example with a page has a scenario", () => {
   assert.deepEqual(new Set(Object.keys(scenarios)), new Set(findFiles("examples", ".html").map((file) => file.split("/")[1])));
@@ -124,7 +188,7 @@ describeInBrowsers("examples", (launch) => {
     test(`${name} works across a broker restart`, async (t) => {
       const example = new Example(name);
       t.after(() => example.sandbox.close());
-      await scenario(example, (url) => open(t, browser, url, observeFeeds));
+      await scenario(example, (url) => open(t, browser, url, observeFeeds), t);
       assert.ok(example.restartedBroker, "the scenario must call restartBroker");
       await example.restartedBroker.stop();
       assert.equal(await example.script.stop(), 0, example.script.output);

@@ -3,9 +3,13 @@
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 
-/** Starts a proxy to a port. `stall` makes the open connections drop their data without closing, and `cut` closes them. */
+/**
+ * Starts a proxy to a port. `stall` makes the open connections drop their data without closing, and `cut` closes them.
+ * `setOffline(true)` also closes new connections.
+ */
 export async function startLink(port, roundTripMs = 0, onResponse = () => {}) {
   const sockets = new Set();
+  let offline = false;
   const later = (action) => setTimeout(action, roundTripMs / 2);
   function forward(from, to) {
     sockets.add(from.setNoDelay());
@@ -14,6 +18,9 @@ export async function startLink(port, roundTripMs = 0, onResponse = () => {}) {
     from.on("close", () => sockets.delete(from) && later(() => to.destroy()));
   }
   const server = createServer((client) => {
+    if (offline) {
+      return client.destroy();
+    }
     const broker = connect(port, "127.0.0.1");
     forward(client, broker);
     forward(broker, client);
@@ -25,6 +32,7 @@ export async function startLink(port, roundTripMs = 0, onResponse = () => {}) {
     url: `http://127.0.0.1:${server.address().port}`,
     stall: () => sockets.forEach((socket) => socket.removeAllListeners("data")),
     cut: () => new Promise((resolve) => later(() => resolve(destroy()))),
+    setOffline: (value) => (offline = value) && destroy(),
     close() {
       server.close();
       destroy();

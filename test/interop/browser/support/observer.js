@@ -5,11 +5,13 @@ import { eventually } from "./host.js";
 
 /** An init script that records the events of each EventSource and WebSocket in `window.observed`. */
 export function observeFeeds() {
-  const observed = (window.observed = { starts: 0, refusals: 0, gaps: [], offset: null });
+  const observed = (window.observed = { starts: 0, refusals: 0, resets: 0, gaps: [], offset: null });
   function record(path, type, data, id) {
     if (type === "start") {
       observed.starts++;
       observed.refusals = 0;
+    } else if (type === "reset") {
+      observed.resets++;
     } else if (type === "gap") {
       observed.gaps.push(data);
     }

@@ -14,8 +14,12 @@ function runsInBrowser({ language, code }) {
   return /<script|new EventSource/.test(code) || (subscribes && !/\bprocess\.|"node:/.test(code));
 }
 
-/** Returns the code blocks that are pages, create pages or subscribe from a page. `name` has the file and line. */
+/**
+ * Returns the code blocks that are pages, create pages or subscribe from a page. `name` has the file and line.
+ * It omits exact copies of an example's script, which examples.test.js runs.
+ */
 export function findPages() {
+  const scripts = findFiles("examples", ".js").map((file) => readFileSync(join(root, file), "utf8"));
   return ["README.md", ...findFiles("docs", ".md"), ...findFiles("examples", ".md")].flatMap((file) => {
     const text = readFileSync(join(root, file), "utf8");
     const blocks = [...text.matchAll(/^( *)```(\w*).*\n([^]*?)^\1```/gm)].map(({ 1: indent, 2: language, 3: code, index }) => ({
@@ -23,6 +27,6 @@ export function findPages() {
       language,
       code: code.replace(new RegExp(`^${indent}`, "gm"), ""),
     }));
-    return blocks.filter(runsInBrowser);
+    return blocks.filter((block) => runsInBrowser(block) && !scripts.includes(block.code));
   });
 }

@@ -1,0 +1,26 @@
+#!/usr/bin/env bash
+# Serves a page of live prices. See README.md.
+set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+felix=$here/../../bin/felix
+web_port=${WEB_PORT:-8000}
+api_port=${API_PORT:-8080}
+
+work=$(mktemp -d)
+trap 'jobs -p | xargs kill 2>/dev/null || true; wait; rm -rf "$work"' EXIT
+trap 'exit 0' INT TERM
+cd "$work"
+
+# Start a broker that accepts requests from the page's origin.
+"$felix" serve --dev --listen 127.0.0.1:0 --admin 127.0.0.1:0 --log-level error \
+	--http "127.0.0.1:$api_port" --http-origin "http://127.0.0.1:$web_port" >/dev/null &
+until [ -e data/dev/context.yaml ]; do
+	kill -0 $! 2>/dev/null # the broker has printed why it exited
+	sleep 0.1
+done
+"$felix" stream create prices --context data/dev/context.yaml --durability Durable --compaction
+echo "To use the CLI in another terminal: export FELIX_CONTEXT=$work/data/dev/context.yaml"
+
+api_url=http://127.0.0.1:$api_port
+node "$here/server.mjs" "$web_port" "$api_url" "${PUBLIC_API_URL:-$api_url}" data/dev/key.pem &
+wait $!
