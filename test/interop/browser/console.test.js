@@ -205,7 +205,7 @@ describeInBrowsers("console on a standalone broker", (launch) => {
     const showsValues = (title, values) => showsColumn(page, "Current values", title, values);
     await showsValues("Key", [html, "jam", "tea"]);
     await showsValues("Value", [html, "4.20", "509"]);
-    await shows(page, /Records\s+≤ 514[^]*live 3 keys/);
+    await shows(page, /Records\s+≤ 514[^]*live 3\skeys/);
     assert.equal(await page.locator("main img, main script").count(), 0);
     await screenshot(page, "values");
 

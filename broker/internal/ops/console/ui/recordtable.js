@@ -3,7 +3,7 @@
 import { h } from "./dom.js";
 import { bytes, count } from "./format.js";
 import { layOut } from "./layout.js";
-import { badge, hint, table } from "./widgets.js";
+import { badge, table } from "./widgets.js";
 
 /** @import { Layout } from "./layout.js" */
 /** @import { StreamRecord } from "./types.js" */
@@ -69,7 +69,7 @@ export function payloadCell(r, layout) {
 }
 
 /** @type {Column<Preview>} */
-export const keyColumn = { title: "Key", cell: (r) => (r.key ? h("pre", { class: "key" }, r.key) : hint(r.key === "" ? "empty" : "none")) };
+export const keyColumn = { title: "Key", cell: (r) => (r.key ? h("pre", { class: "key" }, r.key) : h("span", { class: "muted" }, r.key === "" ? "empty" : "none")) };
 
 /**
  * @param {Preview[]} records

@@ -128,7 +128,7 @@ export class ValueView {
     this.#redrawTimer = 0;
     const { size } = this.#rows;
     const live = this.#state === "live";
-    update(this.#status, badge(tones[this.#state], this.#state), live && h("span", { class: "muted" }, ` ${count(size)} ${size === 1 ? "key" : "keys"}`));
+    update(this.#status, badge(tones[this.#state], this.#state), live && h("span", { class: "muted" }, ` ${count(size)}\u00a0${size === 1 ? "key" : "keys"}`));
     const none = this.#prefix ? "No key has this prefix." : "Deleted keys and records without a key are not listed.";
     update(
       this.#list,
