@@ -117,12 +117,14 @@ func (w *eventWriter) sendKeepAlive(interval time.Duration) {
 	}
 }
 
-// addShards makes the response's ids cover n shards.
-func (w *eventWriter) addShards(n int) {
-	if w.lock() {
-		defer w.unlock()
-		w.cursor = w.cursor.extend(n, earliest)
+// addShards makes the response's ids cover n shards. It returns false if the response has ended, and they do not.
+func (w *eventWriter) addShards(n int) bool {
+	if !w.lock() {
+		return false
 	}
+	defer w.unlock()
+	w.cursor = w.cursor.extend(n, earliest)
+	return true
 }
 
 // move sets the position that later ids report for shard i.

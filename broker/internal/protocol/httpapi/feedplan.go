@@ -161,8 +161,9 @@ func (f *follower) replan(change func(*feedPlan)) {
 		f.liveShards.Add(1)
 		f.unsynced.add(int(o.Shard))
 		f.tasks.Go(func() {
-			f.out.addShards(shards)
-			f.openShard(o)
+			if f.out.addShards(shards) {
+				f.openShard(o)
+			}
 		})
 	}
 }
