@@ -147,13 +147,14 @@ func (w *eventWriter) sendNotice(i int, to wire.Start, name string, data any) {
 func (w *eventWriter) sendEnd(cause error) {
 	if w.lock() {
 		defer w.unlock()
-		w.endLocked(nil, cause)
+		w.endLocked(nil, cause, true)
 	}
 }
 
-// endLocked sends the given events and an "end" event. The caller holds the write lock.
-func (w *eventWriter) endLocked(events []byte, cause error) {
-	if w.write(appendNotice(events, "end", bodyOf(cause), w.id())) == nil {
+// endLocked sends the given events and an "end" event. Without wait, a slow client may lose them, and then resumes before
+// them. The caller holds the write lock.
+func (w *eventWriter) endLocked(events []byte, cause error, wait bool) {
+	if w.write(appendNotice(events, "end", bodyOf(cause), w.id())) == nil && wait {
 		w.sink.finish(w.ctx)
 	}
 	w.abort()

@@ -53,14 +53,27 @@ func parseRankLine(line []byte) (offset uint64, r wire.Attributes, err error) {
 
 // newestFilter discards a key's record that arrives after a newer one from another shard. The response's write lock guards
 // it, so that the records reach the client in the order in which they were admitted.
+//
+// While the publishers are not known to disagree, it remembers no keys and only watches for a disagreement. A relay or a
+// lagging broker receives such records before the layout that reports them.
 type newestFilter struct {
 	layout   atomic.Pointer[shardplan.Layout]
 	memory   *memory.Budget
 	keys     shardplan.Newest
 	reserved int64
+
+	watches bool                // immutable
+	seen    shardplan.Placement // the facts that follow from the watched records
+	synced  bool                // whether the stored records were sent, for which the layout was confirmed
 }
 
 func (n *newestFilter) admit(shard uint32, offset uint64, r *wire.Attributes) (bool, error) {
+	if n.watches {
+		if n.seen |= n.layout.Load().ExplainStored(shard, offset, r); n.synced && n.seen.Spread() {
+			return false, errReset
+		}
+		return true, nil
+	}
 	newest := n.keys.Admit(n.layout.Load(), shard, offset, r)
 	if n.keys.Bytes() <= n.reserved {
 		return newest, nil
@@ -119,6 +132,9 @@ func (r *rankReader) read(part []byte) (omit bool, err error) {
 	return true, err
 }
 
+// mayReorderKeys reports whether a publisher can make l.ReordersKeys true.
+func mayReorderKeys(l shardplan.Layout) bool { return l.Shards > 1 && l.Epoch != 0 }
+
 // prepareRanks sets f.newest if the response needs it. It returns errReset if the client has keys, because their ranks are
 // unknown.
 func (f *follower) prepareRanks(history wire.ShardHistory) error {
@@ -126,26 +142,25 @@ func (f *follower) prepareRanks(history wire.ShardHistory) error {
 		return nil
 	}
 	l := f.rankedLayout(history)
-	switch {
-	case !l.ReordersKeys() && !f.plan.reader.Layout().ReordersKeys():
-	case f.continues():
+	switch reorders := l.ReordersKeys() || f.plan.reader.Layout().ReordersKeys(); {
+	case reorders && f.continues():
 		return errReset
-	default:
-		f.newest = &newestFilter{memory: f.svc.Memory}
+	case reorders || mayReorderKeys(l):
+		f.newest = &newestFilter{memory: f.svc.Memory, watches: !reorders}
 		f.newest.layout.Store(&l)
 	}
 	return nil
 }
 
-// adoptRanks passes a newer layout to f.newest, or ends a response that needs a filter and has none. It does not block.
+// adoptRanks passes a newer layout to f.newest, or ends a response that needs another filter. It does not block.
 func (f *follower) adoptRanks(l shardplan.Layout) {
 	switch {
-	case f.newest != nil:
+	case f.newest != nil && (!f.newest.watches || !l.ReordersKeys()):
 		if known := f.newest.layout.Load().History; len(known) > len(l.History) {
 			l.History = known
 		}
 		f.newest.layout.Store(&l)
-	case f.latestPerKey && l.ReordersKeys():
+	case f.latestPerKey && (l.ReordersKeys() || mayReorderKeys(l)):
 		f.unsynced.add(awaitingReset)
 		f.tasks.Go(func() { f.out.sendEnd(errReset) })
 	}

@@ -55,7 +55,7 @@ func (s *shardWriter) Write(b []byte) (int, error) {
 // TryWriteAll writes b, which contains whole events, in one non-blocking write, or else returns quic.ErrWouldBlock.
 func (s *shardWriter) TryWriteAll(b []byte) error {
 	w := s.out
-	if s.ranks != nil || !w.tryLock() { // a newestFilter can end the response, which blocks
+	if s.ranks != nil && !s.ranks.filter.watches || !w.tryLock() { // the client must receive a fatal error of the filter, which blocks
 		return quic.ErrWouldBlock
 	}
 	if !w.sink.writable() || w.needsOwnIDs() && len(b)+s.idBytes(b) >= spliceBytes {
@@ -131,7 +131,7 @@ func (s *shardWriter) rewriteIDs(b []byte) error {
 		isID, complete := s.scan(line)
 		if s.ranks != nil {
 			if omit, err := s.ranks.read(line); err != nil {
-				w.endLocked(out, err)
+				w.endLocked(out, err, !s.ranks.filter.watches)
 				return err
 			} else if omit {
 				continue

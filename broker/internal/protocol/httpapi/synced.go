@@ -50,6 +50,9 @@ func (u *unsyncedShards) remove(i int) (last bool) {
 func (f *follower) shardSynced(i int) {
 	if w := &f.out; f.keys == nil && f.unsynced.remove(i) && w.lock() {
 		defer w.unlock()
+		if f.newest != nil {
+			f.newest.synced = true
+		}
 		_ = w.write(appendNotice(nil, "synced", shardNotice{}, w.id())) // a failed write aborts the response
 	}
 }
