@@ -49,11 +49,19 @@ func (b *Broker) openMemory(ctx context.Context) error {
 		}
 		return uses
 	})
+	if observe := b.cfg.Tuning.ObserveMemory; observe != nil {
+		observe(observedBudget{b.memory})
+	}
 	if b.cfg.Limits.MemoryBytes == 0 && b.cfg.Network == nil {
 		b.watchMemory(ctx, memory.Detect)
 	}
 	return err
 }
+
+// observedBudget implements hooks.MemoryBudget.
+type observedBudget struct{ *memory.Budget }
+
+func (o observedBudget) ViewBytes() int64 { return o.Views().Bytes.Load() }
 
 // watchMemory starts a goroutine that resizes the memory budget when the detected limit changes.
 func (b *Broker) watchMemory(ctx context.Context, detect func() (memory.Limit, error)) {

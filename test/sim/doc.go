@@ -30,8 +30,11 @@
 // A third of its runs start at format version 7 and finalize during a fault. See tableModel.
 //
 // TestExploreKeyOrder writes and deletes shared keys with Go, HTTP and every Kafka partitioner, through added shards,
-// purges, size limits, trims, kills and restores. Replays with any filter, start and resume must deliver each key's writes
-// in order up to the last, and open only the shards of their keys. A gap excuses only removed records. See orderModel.
+// purges, size limits, trims, kills, restores and promotions. Replays with any filter, start and resume must deliver each
+// key's writes in order up to the last, and open only the shards of their keys. A gap excuses only removed records. See
+// orderModel. Go and SSE tables stay open throughout, while they lose their connections and brokers evict their views. A
+// table's first synced state must reflect every earlier write, only a restore or forced promotion may take it back, and it
+// must settle at the last writes, as lookups of single keys must. See orderModel.advance.
 //
 // TestExploreMirror runs two clusters, with mirror processes in both directions on a link that loses and delays requests.
 // Clients write to both. Each copy must be a prefix of one history, with no group beyond its end, and at most one may

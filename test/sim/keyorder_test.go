@@ -10,7 +10,6 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/copy/backup/backuptest"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -24,10 +23,13 @@ const (
 	sizeLimit, floodBytes, maxShards = 256 << 10, 8 << 10, 9
 )
 
-// TestExploreKeyOrder requires every replay to end at each key's last write, whichever clients wrote the key.
-func TestExploreKeyOrder(t *testing.T) { runSeeds(t, 20, exploreKeyOrder) }
+// TestExploreKeyOrder requires every replay and live table to end at each key's last write, whichever clients wrote the key.
+func TestExploreKeyOrder(t *testing.T) {
+	covered := newCoverage(t)
+	runSeeds(t, 32, func(t *testing.T, seed uint64) { exploreKeyOrder(t, seed, covered) })
+}
 
-// keyOrder is a run with one write in flight at a time. Replays run between the writes.
+// keyOrder is a run with one write in flight at a time. Replays run between the writes, and tables run throughout.
 type keyOrder struct {
 	*run
 
@@ -37,12 +39,14 @@ type keyOrder struct {
 	counts  []uint32 // every shard count so far
 	model   orderModel
 	servers []*server // the brokers and the relay
+	tables  []*liveTable
+	shared  tableEnv
 
 	kills, messageIDs, outdatedCounts, skewed, restored bool
 }
 
-func exploreKeyOrder(t *testing.T, seed uint64) {
-	k := &keyOrder{run: newRun(t, seed)}
+func exploreKeyOrder(t *testing.T, seed uint64, covered *coverage) {
+	k := &keyOrder{run: newRun(t, seed), shared: tableEnv{note: covered.startRun()}}
 	k.logf("repeat with: make sim SIM=KeyOrder SEED=%d SEEDS=1", seed)
 	k.deploy()
 	k.createStream()
@@ -50,18 +54,24 @@ func exploreKeyOrder(t *testing.T, seed uint64) {
 	k.drawWriters()
 	k.logf("%d brokers, %d relays, writers %v, outdated counts %t, message IDs %t, skew %t",
 		len(k.brokers), len(k.servers)-len(k.brokers), k.writers, k.outdatedCounts, k.messageIDs, k.skewed)
+	k.shared.tasks = k.newTasks()
+	k.openTables(k.rand.IntN(3), 0)
 	k.writeSome(k.writers[:1+k.rand.IntN(len(k.writers))]) // the others find a stream that has records
 	for _, event := range events {
-		k.writeSome(k.writers)
-		if event(); k.oneIn(2) {
-			k.writeSome(k.writers)
-		}
+		k.disturbTables(0.33, func() {
+			if event(); k.oneIn(2) {
+				k.writeSome(k.writers)
+			}
+		})
 		k.replay(4)
+		k.settleTables()
 	}
 	if k.model.purges {
-		k.purge()
+		k.disturbTables(0.8, k.purge)
 	}
+	k.openTables(2, 0)
 	k.replay(8)
+	k.settleTables()
 	k.checkPartitions()
 }
 
@@ -72,10 +82,13 @@ func (k *keyOrder) configure(cfg *broker.Config) {
 }
 
 func (k *keyOrder) deploy() {
-	if k.oneIn(2) {
+	if k.oneIn(3) {
+		k.c.Net.SetTCPWindow(floodBytes) // slow tables then fall behind in the broker
+	}
+	if k.oneIn(3) {
 		k.brokers = append(k.brokers, k.c.AddStandalone("n1", k.configure).Start())
 	} else {
-		k.skewed = k.oneIn(2)
+		k.skewed, k.c.Zones = k.oneIn(2), pick(k.run, 0, zoneCount, zoneCount)
 		for i := range 3 {
 			n := k.c.Add(fmt.Sprint("n", i+1), k.configure)
 			if k.skewed {
@@ -85,7 +98,7 @@ func (k *keyOrder) deploy() {
 		}
 		k.awaitSync()
 	}
-	if k.oneIn(4) {
+	if k.oneIn(3) {
 		k.c.AddRelay("relay", k.brokers, withHTTP, simcluster.WithKafka).Start()
 	}
 	for _, n := range k.c.Nodes() {
@@ -101,7 +114,7 @@ func (k *keyOrder) createStream() {
 	if k.oneIn(10) {
 		k.spec.Durability = "Memory"
 	} else {
-		if len(k.brokers) > 1 && k.oneIn(2) {
+		if len(k.brokers) > 1 && !k.oneIn(3) {
 			k.spec.Durability = "Quorum"
 		}
 		if k.model.purges = k.oneIn(2); k.model.purges {
@@ -130,14 +143,17 @@ func (k *keyOrder) drawEvents() (events []func()) {
 		}
 	}
 	stored := k.spec.Durability != "Memory"
-	k.kills = stored && k.oneIn(3)
+	k.kills = stored && (k.spec.Durability == "Quorum" && !k.oneIn(4) || k.oneIn(3))
 	add(k.grow, !k.oneIn(4))
 	add(k.grow, k.oneIn(3))
 	add(k.killLeader, k.kills)
 	add(k.purge, k.model.purges && k.oneIn(2))
 	add(k.flood, k.spec.Retention.MaxBytes > 0)
 	add(k.trim, stored && k.oneIn(4))
-	add(k.restore, stored && k.oneIn(5))
+	add(k.burst, stored && k.spec.Retention.MaxBytes == 0 && k.oneIn(4))
+	add(k.lag, len(k.servers) > 1 && k.oneIn(2))
+	add(k.restore, stored && k.oneIn(4))
+	add(k.promote, stored && k.oneIn(4))
 	add(func() {}, len(events) == 0)
 	return events
 }
@@ -194,23 +210,52 @@ func (k *keyOrder) grow() {
 		k.t.Fatalf("grow to %d shards: %v", count, err)
 	}
 	k.counts = append(k.counts, count)
+	k.shared.note(sawAddition)
 	testkit.Must(k.t, k.model.checkSeals(k.stream().ShardHistory))
 }
 
 func (k *keyOrder) killLeader() {
 	victim := pick(k.run, k.leaders()...)
 	k.logf("kill %s", victim.Name)
-	if victim.Kill(); k.spec.Durability == "Quorum" && !k.restored {
+	k.shared.note(sawCrash)
+	if victim.Kill(); k.spec.Durability == "Quorum" && len(k.brokers) > 1 {
 		k.writeSome(k.writers)
+		k.shared.note(sawFailover)
 	} else if k.model.purges {
 		k.pause(purgeTime) // the other cleaners get no response from the victim's shards
 	}
 	k.logf("restart %s", victim.Name)
 	victim.Start()
 	k.awaitSync()
+	k.awaitRelay()
+}
+
+// awaitRelay waits until the stream is available everywhere. Until a relay has reconnected, its subscribers open every shard.
+func (k *keyOrder) awaitRelay() {
 	if k.stream(); len(k.servers) > len(k.brokers) {
-		time.Sleep(5 * time.Second) // until the relay has reconnected, its subscribers open every shard
+		time.Sleep(5 * time.Second)
 	}
+}
+
+// lag keeps one server behind the others, while tables open on it.
+func (k *keyOrder) lag() {
+	late := pick(k.run, k.servers...)
+	k.logf("delay the links to %s", late.Name)
+	for _, n := range k.brokers {
+		if n != late.Node {
+			k.c.Net.Delay(n.Name, late.Name, 100*time.Millisecond, 0)
+		}
+	}
+	defer k.c.Net.HealAll()
+	servers := k.servers[:len(k.brokers)]
+	if late.Config.Relay != nil {
+		servers = []*server{late}
+	}
+	for range 3 {
+		k.openTable(servers, time.Duration(k.rand.Int64N(int64(500*time.Millisecond))))
+	}
+	k.writeSome(k.writers)
+	k.writeSome(k.writers)
 }
 
 // purge waits until tombstones have expired. It first appends to every shard, because the newest record always stays.
@@ -223,7 +268,7 @@ func (k *keyOrder) purge() {
 // fillShards writes a key with the prefix to each shard.
 func (k *keyOrder) fillShards(prefix string) {
 	for shard, i := uint32(0), 0; shard < k.shards(); i++ {
-		if w := k.newWrite(k.writers[0], fmt.Sprint(prefix, i), "filler"); w.shard == shard {
+		if w := k.newWrite(k.writers[0], fmt.Sprint(prefix, i), k.model.newValue(0)); w.shard == shard {
 			k.send(w, k.anyServer())
 			shard++
 		}
@@ -241,10 +286,18 @@ func (k *keyOrder) flood() {
 	k.logf("flood shard %d with %s", template.shard, template.key)
 	for range sizeLimit/floodBytes/k.spec.Shards + 8 {
 		w := *template
-		w.value = fmt.Sprintf("%-*d", floodBytes, len(k.model.writes))
+		w.value = k.model.newValue(floodBytes)
 		k.send(&w, via)
 	}
 	time.Sleep(6 * time.Second) // retention runs every 5 s
+}
+
+// burst writes more than the buffers of a slow table contain.
+func (k *keyOrder) burst() {
+	k.logf("write large values")
+	for range 24 {
+		k.send(k.newWrite(pick(k.run, k.writers...), pick(k.run, k.keys...), k.model.newValue(floodBytes)), k.anyServer())
+	}
 }
 
 func (k *keyOrder) setCompaction(c admin.Compaction) {
@@ -255,23 +308,10 @@ func (k *keyOrder) setCompaction(c admin.Compaction) {
 func (k *keyOrder) trim() {
 	w := pick(k.run, k.model.writes...)
 	k.logf("trim shard %d before offset %d", w.shard, w.offset+1)
+	k.shared.note(sawTrim)
 	k.model.oldest[w.shard] = max(k.model.oldest[w.shard], w.offset+1)
 	testkit.Retry(k.t, "trim", retryPause, func(ctx context.Context) error {
 		_, err := k.servers[0].native.Trim(ctx, clientName(tableStream), client.Trim{Shard: w.shard, Before: w.offset + 1})
 		return err
 	})
-}
-
-// restore continues the run on a standalone broker that has restored a backup.
-func (k *keyOrder) restore() {
-	k.logf("back up and restore")
-	dir := k.t.TempDir()
-	testkit.Must(k.t, backuptest.Create(k.t.Context(), dir, pick(k.run, k.brokers...).Admin(), k.spec.Name))
-	for _, s := range k.servers {
-		_ = s.native.Close()
-		s.Kill()
-	}
-	n := k.c.AddStandalone("restored", k.configure).Start()
-	testkit.Must(k.t, backuptest.Restore(k.t.Context(), dir, n.Admin(), time.Time{}))
-	k.brokers, k.servers, k.restored = []*simcluster.Node{n}, []*server{k.connect(n)}, true
 }

@@ -29,6 +29,7 @@ func (w *keyWrite) String() string {
 // orderModel is the writes to all shards of a stream, in the order of their acknowledgements.
 type orderModel struct {
 	writes []*keyWrite
+	lost   int               // the number of writes that restores and promotions have removed
 	oldest [maxShards]uint64 // the offsets below were trimmed, or evicted from a stream without compaction
 	purges bool              // whether the stream is compacted, with a short tombstone lifetime
 }
@@ -48,6 +49,11 @@ func filterWrites(writes []*keyWrite, keep func(*keyWrite) bool) []*keyWrite {
 
 func writesOf(key string, writes []*keyWrite) []*keyWrite {
 	return filterWrites(writes, func(w *keyWrite) bool { return w.key == key })
+}
+
+// newValue returns a value of at least size bytes, which no earlier write has.
+func (m *orderModel) newValue(size int) string {
+	return fmt.Sprintf("v%-*d", max(size-1, 0), len(m.writes)+m.lost)
 }
 
 func (m *orderModel) history(key string) string {

@@ -111,7 +111,10 @@ func (k *keyOrder) noteEvictions() {
 		return
 	}
 	for i, shard := range k.stream().Shards {
-		k.model.oldest[i] = max(k.model.oldest[i], shard.OldestOffset)
+		if shard.OldestOffset > k.model.oldest[i] {
+			k.model.oldest[i] = shard.OldestOffset
+			k.shared.note(sawSizeLimit)
+		}
 	}
 }
 

@@ -104,12 +104,15 @@ func (k *keyOrder) drawValue() string {
 	if k.oneIn(3) {
 		return ""
 	}
-	return fmt.Sprint("v", len(k.model.writes))
+	return k.model.newValue(0)
 }
 
 func (k *keyOrder) writeSome(writers []writerKind) {
 	for range 4 + k.rand.IntN(12) {
 		k.send(k.newWrite(pick(k.run, writers...), pick(k.run, k.keys...), k.drawValue()), k.anyServer())
+		if k.oneIn(24) {
+			k.evictViews()
+		}
 	}
 }
 
@@ -145,6 +148,7 @@ func (k *keyOrder) send(w *keyWrite, via *server) {
 		return err
 	})
 	k.model.writes = append(k.model.writes, w)
+	k.shared.acked.Store(int64(len(k.model.writes)))
 	time.Sleep(2*maxSkew + time.Millisecond)
 }
 

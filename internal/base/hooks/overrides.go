@@ -24,4 +24,13 @@ type Overrides struct {
 	HostClock func() time.Time
 	// ObserveRaft receives the events of the broker's Raft replicas.
 	ObserveRaft RaftObserver
+	// ObserveMemory receives the broker's memory budget at the start.
+	ObserveMemory func(MemoryBudget)
+}
+
+// MemoryBudget is the part of memory.Budget with which a simulation forces evictions.
+type MemoryBudget interface {
+	Limit() int64
+	Resize(limit int64)
+	ViewBytes() int64
 }

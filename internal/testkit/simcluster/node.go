@@ -23,7 +23,7 @@ const restartDelay = 2 * time.Second
 // Node is a host with a disk, on which a broker or relay can run.
 type Node struct {
 	Name string
-	// Config takes effect at the next start. The node sets Network, Volume, Tuning.HostClock and, if nil, Log.
+	// Config takes effect at the next start. The node sets Network, Volume, Tuning.HostClock, Tuning.ObserveMemory and, if nil, Log.
 	Config broker.Config
 	// ObserveRaft, if set before a start, receives the events of the broker's Raft replicas.
 	ObserveRaft hooks.RaftObserver
@@ -46,7 +46,8 @@ type process struct {
 	killed  atomic.Bool
 	broker  atomic.Pointer[broker.Broker] // the running broker; nil unless it is serving
 	exitErr atomic.Pointer[error]         // error with which the broker last exited or failed to start
-	started chan struct{}                 // closed after the first attempt to start
+	memory  atomic.Pointer[hooks.MemoryBudget]
+	started chan struct{} // closed after the first attempt to start
 	done    chan struct{}
 	err     error // error of the last shutdown; set before the done channel is closed
 }
@@ -95,6 +96,7 @@ func (n *Node) boot(restart bool) *process {
 		cfg.Cluster.Join = slices.Clone(cfg.Cluster.Join)
 	}
 	cfg.Network, cfg.Volume, cfg.Tuning.HostClock = p.host, n.disk, n.Now
+	cfg.Tuning.ObserveMemory = func(budget hooks.MemoryBudget) { p.memory.Store(&budget) }
 	if cfg.Log == nil {
 		cfg.Log = logUntil(n.c.Log.With("at", n.Name), &p.killed)
 	}
@@ -240,6 +242,9 @@ func (n *Node) Broker() *broker.Broker {
 	}
 	return nil
 }
+
+// Memory returns the memory budget of the broker, which must be serving.
+func (n *Node) Memory() hooks.MemoryBudget { return *n.process.Load().memory.Load() }
 
 // Err returns why the running node's broker last exited or failed to start, or nil.
 func (n *Node) Err() error {

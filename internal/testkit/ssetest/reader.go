@@ -13,6 +13,7 @@ type Event struct{ Type, Data, ID string }
 type Reader struct {
 	in      *bufio.Reader
 	id      string
+	lastID  string // id at the end of the last complete event
 	afterCR bool
 	synced  bool
 }
@@ -26,6 +27,9 @@ func (r *Reader) WithSynced() *Reader {
 	return r
 }
 
+// LastID returns the id with which an EventSource would reconnect, or "" if the input has had none.
+func (r *Reader) LastID() string { return r.lastID }
+
 // Next returns the next event. It discards an incomplete event at the end of the input. Like a page without a
 // listener for them, it takes only the id from "progress" events, whose number depends on timing, and from a
 // stream's "synced" event, whose place does.
@@ -36,6 +40,9 @@ func (r *Reader) Next() (Event, error) {
 		line, err := r.readLine()
 		if err != nil {
 			return Event{}, err
+		}
+		if line == "" {
+			r.lastID = r.id
 		}
 		field, value, _ := strings.Cut(line, ":")
 		switch value = strings.TrimPrefix(value, " "); {

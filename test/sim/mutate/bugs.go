@@ -69,6 +69,29 @@ var bugs = []bug{
 		"${0} && !BUG",
 	},
 
+	// Live tables.
+	{
+		"table-ignores-ranks", explorer("TestExploreKeyOrder"), "broker/internal/protocol/httpapi/newest.go",
+		"r.drops = !newest",
+		"${0} && !BUG",
+	},
+	{
+		"table-not-reset", explorer("TestExploreKeyOrder"), "broker/internal/protocol/httpapi/rounds.go",
+		"if f.continues() && f.missesChanges(i, f.from[i], sub)",
+		"${0} && !BUG",
+	},
+	{
+		"table-synced-after-one-shard", explorer("TestExploreKeyOrder"), "broker/internal/protocol/httpapi/synced.go",
+		"len(u.shards) > 0",
+		"${0} && !BUG",
+	},
+	{
+		"table-misses-new-disagreement", scripted("test/sim", "TestTablesKeepTheirOrderWhenPublishersBeginToDisagree"),
+		"broker/internal/protocol/httpapi/newest.go",
+		"n.synced && n.seen.Spread()",
+		"${0} && !BUG",
+	},
+
 	// Storage and snapshots.
 	{
 		"wal-not-synced", explorer("TestExplore"), "broker/wal/commit.go",
