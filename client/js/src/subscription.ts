@@ -28,7 +28,7 @@ interface Entry<T> {
 }
 
 /** Codes and reasons that end a started subscription without a fault of its shards. */
-const ROUTINE_ENDS = ["disconnected", "draining", "unauthenticated", "lagged", "recreated"];
+const ROUTINE_ENDS = ["disconnected", "draining", "unauthenticated", "lagged", "recreated", "reset"];
 
 /** Events of a stream or cache. It resumes after failures, and iteration throws only errors that a retry cannot fix. */
 export class Subscription<T> implements AsyncIterableIterator<T> {

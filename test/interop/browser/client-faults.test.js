@@ -142,6 +142,7 @@ test("a keyed publish keeps the higher shard count at a lagging broker, unless t
 
 test("onError reports a shard that ends a started subscription, but not a routine end", async (t) => {
   const ends = [
+    { code: "shard_unavailable", retry: "retry", message: "reset", detail: { reason: "reset" } },
     { code: "overloaded", retry: "retry_after", message: "lagged", detail: { reason: "lagged" } },
     { code: "shard_unavailable", retry: "retry", message: "recreated", detail: { reason: "recreated" } },
     { code: "shard_unavailable", retry: "retry", message: "shard 0: offset 999999 is out of range" },
