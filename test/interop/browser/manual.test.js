@@ -2,6 +2,7 @@
 //
 // A page follows the key "ann" of the stream "orders", or the keys "user/..." of the cache "presence". It displays what it
 // receives, passes records to show(), or stores keys in the Map `online`. A JavaScript block can use the globals in `wrap`.
+// A page with latest_per_key instead follows all keys of its stream, and passes a Map of their values to draw().
 
 import assert from "node:assert/strict";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
@@ -16,7 +17,9 @@ import { startLink } from "./support/link.js";
 import { assertNoGap, awaitRefusal, observed, observeFeeds } from "./support/observer.js";
 import { findPages } from "./support/pages.js";
 
-const blocks = findPages();
+const isTable = ({ code }) => code.includes("latest_per_key");
+const tables = findPages().filter(isTable);
+const blocks = findPages().filter((block) => !isTable(block));
 const recipe = blocks.find(({ code }) => code.startsWith("async function follow"));
 const [freshToken] = /async function freshToken[^]*?\n}/.exec(readFileSync(join(root, "docs/reference/http-api.md"), "utf8"));
 
@@ -27,6 +30,7 @@ function wrap(code, { api, stream, token, userToken }) {
       const url = "${api}/v1/streams/dev/default/${stream}", cache = "${api}/v1/caches/dev/default/presence";
       const token = "${token}", userToken = "${userToken}";
       const show = ({ payload }) => document.body.append(payload.text?.() ?? payload, " ");
+      const draw = (values) => (document.body.textContent = [...values.values()].join(" "));
       ${freshToken}
     </script>
     <script type="module">
@@ -120,6 +124,29 @@ describeInBrowsers("pages of the manual", (launch) => {
       await eachPage(awaitRefusal);
       await start();
       await addItem();
+    }
+  });
+
+  test(`tables apply changes, deletions and resets: ${tables.map(({ name }) => name).join(", ")}`, async (t) => {
+    assert.ok(tables.length > 0);
+    for (const [i, block] of tables.entries()) {
+      const stream = `table${i}`;
+      await broker.create(stream, { durability: "Durable" });
+      await broker.publish(stream, "item-0", "ann");
+      await broker.publish(stream, "item-1", "bob");
+      const link = await startLink(port);
+      t.after(() => link.close());
+      const page = await openBlock(t, block, stream, link.url);
+      await showsItems(page, ["item-0", "item-1"]);
+      await broker.publish(stream, "item-2", "ann");
+      cli("pub", stream, "--key", "bob", "--tombstone");
+      await showsItems(page, ["item-2"]);
+
+      link.stall();
+      cli("pub", stream, "--key", "ann", "--tombstone");
+      cli("stream", "trim", stream, "--before", String((await broker.publish(stream, "item-3", "cy")).offset));
+      await link.cut();
+      await showsItems(page, ["item-3"]);
     }
   });
 
