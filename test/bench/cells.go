@@ -115,6 +115,7 @@ type settings struct {
 	idleSubscribers int           // subscriptions in the idle case
 	manySubscribers int           // subscriptions in the case where 10% stall
 	streams         int           // streams in the many-streams cases
+	updates         int           // updates before a live table is loaded; the memory case has ten times as many keys
 	binary          string        // path of the felix executable
 }
 

@@ -16,6 +16,7 @@
 // of every run is saved as a JSON line.
 //
 // The failover, idle connections, idle cluster and streams groups take many samples and run only in the first round.
+// So do the groups of live tables.
 //
 // A run that cannot account for every record fails its cell, regardless of its rate.
 //

@@ -7,6 +7,8 @@
 //	peers publish --publishers 64 --replicas 3         # JetStream
 //	peers sse --fanout 1000 [--felix bin/felix]        # Server-Sent Events from centrifuge or Felix
 //	peers keyed --server centrifuge                    # one key, subject or channel for each connection
+//	peers table-load --readers felix-tcp,nats          # clients that load the current value of every key
+//	peers table-staleness --duration 5m                # the age of the values that slow readers have
 //	peers kafka --warmup 1m [--felix bin/felix]        # franz-go against Apache Kafka or Felix
 //	peers kafka-replicated --warmup 2m --fsync         # the same with three brokers and compression
 //	peers wide-consumer --topics 50                    # one Kafka consumer of 5,000 partitions on Felix

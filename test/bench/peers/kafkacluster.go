@@ -210,7 +210,7 @@ func (c *kafkaCluster) counters(ctx context.Context, topic string) (sum clusterC
 	return sum, nil
 }
 
-// addMetrics adds the Prometheus counters of the broker at addr to sums.
+// addMetrics adds the Prometheus counters and gauges of the broker at addr to sums.
 func addMetrics(ctx context.Context, sums map[string]float64, addr string) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/metrics", nil)
 	if err != nil {
@@ -227,7 +227,7 @@ func addMetrics(ctx context.Context, sums map[string]float64, addr string) error
 	families, err := new(expfmt.NewTextParser(model.UTF8Validation)).TextToMetricFamilies(response.Body)
 	for name, family := range families {
 		for _, m := range family.GetMetric() {
-			sums[name] += m.GetCounter().GetValue()
+			sums[name] += m.GetCounter().GetValue() + m.GetGauge().GetValue()
 		}
 	}
 	return err

@@ -34,8 +34,12 @@ func (s *felixKeys) start(ctx context.Context, o options) error {
 }
 
 func (s *sseServer) connect(ctx context.Context) (*client.Client, error) {
+	return s.connectOver(ctx, client.TransportTCP)
+}
+
+func (s *sseServer) connectOver(ctx context.Context, transport client.Transport) (*client.Client, error) {
 	return client.Dial(ctx, client.Config{
-		Addrs: []string{s.nativeAddr}, Transport: client.TransportTCP, Tenant: "b", Token: s.token,
+		Addrs: []string{s.nativeAddr}, Transport: transport, Tenant: "b", Token: s.token,
 		RootCAs: s.tls.RootCAs, ServerName: "127.0.0.1", DialTimeout: timeout,
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 // process is a child process of this program that runs a NATS server. See serve.
 type process struct {
+	cfg serverConfig
 	cmd *exec.Cmd
 	in  io.Writer
 	out *json.Decoder
@@ -21,7 +22,7 @@ func startProcess(cfg serverConfig) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &process{cmd: exec.Command(self, serverCommand)}
+	p := &process{cfg: cfg, cmd: exec.Command(self, serverCommand)}
 	p.cmd.Stderr = os.Stderr
 	if p.in, err = p.cmd.StdinPipe(); err != nil {
 		return nil, err

@@ -24,10 +24,13 @@ type sseServer struct {
 	client                     *http.Client
 	subcommand                 []string // the subcommand and flags that run centrifuge
 	nativeAddr                 string   // address of Felix's native protocol
+	adminAddr                  string   // address of Felix's admin API and metrics
+	memoryLimit                int      // Felix's limits.memory_bytes; 0 selects the default
 
 	// durableShards, if set, replaces Felix's Memory stream with a Durable one, which is also served at kafkaAddr.
 	durableShards int
 	kafkaAddr     string
+	compaction    bool // whether the Durable stream is compacted
 }
 
 // start runs the Felix binary at the path felix, or centrifuge if that path is empty. The caller must call stop even
@@ -45,8 +48,9 @@ func (s *sseServer) start(ctx context.Context, parent, felix string) (err error)
 	if err != nil {
 		return err
 	}
-	if s.addr, s.nativeAddr, s.kafkaAddr = localAddr(ports[0]), localAddr(ports[2]), localAddr(ports[3]); felix != "" {
-		return s.startFelix(ctx, felix, localAddr(ports[1]))
+	s.addr, s.adminAddr, s.nativeAddr, s.kafkaAddr = localAddr(ports[0]), localAddr(ports[1]), localAddr(ports[2]), localAddr(ports[3])
+	if felix != "" {
+		return s.startFelix(ctx, felix)
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -56,9 +60,10 @@ func (s *sseServer) start(ctx context.Context, parent, felix string) (err error)
 	return s.run(ctx, self, append(s.subcommand, "--addr", s.addr)...)
 }
 
-func (s *sseServer) startFelix(ctx context.Context, felix, admin string) error {
+func (s *sseServer) startFelix(ctx context.Context, felix string) error {
 	felix, err := filepath.Abs(felix)
-	if err = errors.Join(err, s.writeFile("felix.yaml", []byte("limits: {connections: 40000}\n"))); err != nil {
+	config := fmt.Appendf(nil, "limits: {connections: 40000, memory_bytes: %d}\n", s.memoryLimit)
+	if err = errors.Join(err, s.writeFile("felix.yaml", config)); err != nil {
 		return err
 	}
 	if s.token, err = s.mintToken(ctx, felix); err != nil {
@@ -67,16 +72,19 @@ func (s *sseServer) startFelix(ctx context.Context, felix, admin string) error {
 	s.publishPath, s.subscribePath = "/v1/streams/b/default/s/records", "/v1/streams/b/default/s/events"
 	args := []string{
 		"serve", "--config", "felix.yaml", "--keys", "b=b.jwks", "--log-level", "error",
-		"--tls-cert", certFile, "--tls-key", keyFile, "--listen", s.nativeAddr, "--admin", admin, "--http", s.addr,
+		"--tls-cert", certFile, "--tls-key", keyFile, "--listen", s.nativeAddr, "--admin", s.adminAddr, "--http", s.addr,
 	}
 	flags, spec := []string{"--data", ""}, `"durability":"Memory"`
 	if s.durableShards > 0 {
 		flags, spec = []string{"--data", "data", "--kafka", s.kafkaAddr}, fmt.Sprint(`"shards":`, s.durableShards)
 	}
+	if s.compaction {
+		spec += `,"compaction":{"enabled":true}`
+	}
 	if err := s.run(ctx, felix, append(args, flags...)...); err != nil {
 		return err
 	}
-	return s.post(ctx, "http://"+admin+"/v1/streams", "application/json", []byte(`{"spec":{"tenant":"b","stream":"s",`+spec+`}}`))
+	return s.post(ctx, "http://"+s.adminAddr+"/v1/streams", "application/json", []byte(`{"spec":{"tenant":"b","stream":"s",`+spec+`}}`))
 }
 
 func (s *sseServer) run(ctx context.Context, path string, args ...string) error {
