@@ -20,7 +20,10 @@ func (sh *shard) PrepareLatest(ctx context.Context, start wire.Start, keys wire.
 		req.start = wire.Start{}
 	}
 	at, err := sh.prepare(ctx, req)
-	if err != nil || start.Kind == wire.StartLatest {
+	if err == nil {
+		err = sh.CheckFields(ctx)
+	}
+	if err != nil {
 		return at, err
 	}
 	// An interrupted round can have omitted records for the sake of later ones that this relay lacks so far.
@@ -33,14 +36,17 @@ func (sh *shard) PrepareLatest(ctx context.Context, start wire.Start, keys wire.
 		}
 		at.Offset = sh.oldest.Load()
 	}
-	at.Live = max(at.Live, at.Offset, sh.knownMark())
+	if at.Live = max(at.Live, at.Offset, sh.knownMark()); start.Kind == wire.StartLatest {
+		at.Offset = at.Live
+	}
 	return at, nil
 }
 
-// confirmEnd makes knownMark include the last event that the shard's leader has committed.
+// confirmEnd makes knownMark include the last event that the shard's leader has committed. One feature covers the request
+// and null values, so it also fails if any upstream would deliver a tombstone as an empty value.
 func (sh *shard) confirmEnd(ctx context.Context) error {
-	b, err := sh.Bounds(ctx)
-	if b.End > b.Oldest {
+	response, err := sh.stream.relay.Forward(ctx, &wire.ShardBounds{StreamRef: sh.stream.Name.Ref(), Shard: sh.index}, nil)
+	if b, ok := response.(*wire.ShardBoundsView); ok && b.End > b.Oldest {
 		sh.observeMark(b.End)
 	}
 	return err

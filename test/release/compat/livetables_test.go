@@ -1,0 +1,65 @@
+//go:build compat
+
+package compat
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/testkit"
+)
+
+// A released broker cannot omit records. A current relay does so for it, unless that broker cannot report tombstones.
+func TestTablesOfAReleasedBroker(t *testing.T) {
+	t.Parallel()
+	forEachStatefulRelease(t, func(t *testing.T, released *build) {
+		ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
+		defer cancel()
+		d, prices := newStandalone(t, released), client.Stream{Namespace: "default", Name: "prices"}
+		d.startAll(t, released)
+		d.felix(t, released, "stream", "create", prices.Name)
+		direct := d.dial(t)
+		p, err := direct.NewPublisher(prices, client.PublisherConfig{})
+		testkit.Must(t, err)
+		const keys, updates = 3000, 4
+		for i := range keys * updates {
+			_, err := p.Publish(ctx, client.Message{Key: fmt.Append(nil, i%keys), Payload: fmt.Append(nil, i/keys)})
+			testkit.Must(t, err)
+		}
+		testkit.Must(t, p.Close(ctx))
+		load := func(c *client.Client) (*client.Table, error) {
+			table, err := c.OpenTable(ctx, prices, client.TableConfig{})
+			if err != nil {
+				return nil, err
+			}
+			defer table.Close()
+			return table, table.WaitSynced(ctx)
+		}
+		if _, err := load(direct); !errors.As(err, new(*client.UnsupportedError)) {
+			t.Errorf("load from the released broker: got %v, want an UnsupportedError", err)
+		}
+
+		relay, addr := d.newRelay(t, d.client.Addrs[0], nil)
+		d.startRelay(t, relay, current)
+		cfg := d.client
+		cfg.Addrs, cfg.ServerName = []string{addr}, "localhost"
+		through, err := client.Dial(ctx, cfg)
+		testkit.Must(t, err)
+		defer through.Close()
+		table, err := load(through)
+		if released.format < 7 {
+			if err == nil || !strings.Contains(err.Error(), "upgrade all brokers and relays") {
+				t.Errorf("load through a relay: got %v, want advice to upgrade", err)
+			}
+			return
+		}
+		testkit.Must(t, err)
+		if value, _ := table.Get("7"); table.Len() != keys || string(value) != fmt.Sprint(updates-1) {
+			t.Errorf("load through a relay: got %d keys and the value %q, want %d and %d", table.Len(), value, keys, updates-1)
+		}
+	})
+}
