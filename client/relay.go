@@ -75,7 +75,7 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 		case end != nil:
 			s.handleEnd(end)
 		case s.dec.roundEnded:
-			s.endRound()
+			s.endRound(ctx)
 		case !s.dec.rounds && s.target.omitsRecords() && s.Position() > before:
 			s.frames, s.dec.initialGap = append(s.frames, Frame{Base: s.Position(), Gap: s.dec.initialGap}), 0
 			return s.frames, nil

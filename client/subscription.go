@@ -151,7 +151,7 @@ func (s *Subscription) awaitRecords(ctx context.Context, storedOnly bool) error 
 		case end != nil:
 			s.handleEnd(end)
 		case s.dec.roundEnded:
-			s.endRound()
+			s.endRound(ctx)
 		case storedOnly && s.Position() >= s.historyEnd:
 			return errHistoryEnded
 		default:

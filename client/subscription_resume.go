@@ -20,8 +20,6 @@ type interruption struct {
 	lagged   *LaggedError
 	// unreported is set during a switch to or from a follower. OnLost is called only if an attempt fails.
 	unreported bool
-	// voluntary is set if the subscription closed a working event stream. It makes one attempt even with NoReconnect.
-	voluntary bool
 	// toFollower is set if the next attempt goes to a follower that the leader has selected.
 	toFollower bool
 	// addr is the broker to try first, or "" for any.
@@ -101,7 +99,7 @@ func (s *Subscription) resume(ctx context.Context) error {
 		return s.awaitShard(ctx)
 	case s.cfg.NoReconnect && s.interruption.lagged != nil:
 		return s.finish(s.interruption.lagged)
-	case s.cfg.NoReconnect && !s.interruption.voluntary || !s.dec.hasExpected:
+	case s.cfg.NoReconnect || !s.dec.hasExpected:
 		return s.finish(s.lostError(false))
 	}
 	began := time.Now()
@@ -135,7 +133,7 @@ func (s *Subscription) resume(ctx context.Context) error {
 			return s.finish(err)
 		case s.lostShard(ctx, err):
 			return s.handleLostShard()
-		case s.cfg.NoReconnect || !s.interruption.policy.allows(err, time.Now()):
+		case !s.interruption.policy.allows(err, time.Now()):
 			if isA[*CursorError](err) {
 				return s.finish(err)
 			}
@@ -202,14 +200,21 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 		s.interruption.lastErr = &ProtocolError{Where: whereControl, Err: errors.New("the stream no longer has offsets")}
 		return s.interruption.lastErr
 	}
+	return s.adoptAttachment(a, restarted)
+}
+
+// adoptAttachment makes a the event stream, and closes the previous one if there is one.
+func (s *Subscription) adoptAttachment(a *attachment, restarted bool) error {
 	s.mu.Lock()
-	open := !s.isClosed()
+	unused, open := a, !s.isClosed()
 	if open {
-		s.attached = a
+		unused, s.attached = s.attached, a
 	}
 	s.mu.Unlock()
+	if unused != nil {
+		unused.close()
+	}
 	if !open {
-		a.close()
 		return ErrClosed
 	}
 	s.current, s.dec.id, s.pace = a, a.id, roundPace{}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -321,4 +322,50 @@ func TestGoValue(t *testing.T) {
 			t.Errorf("Value of another key: got %v, want forbidden", err)
 		}
 	})
+}
+
+// The subscriber falls behind, but the broker can no longer replace the buffered rounds.
+func TestGoSlowSubscriberKeepsRoundsThatItCannotReadAgain(t *testing.T) {
+	remove := func(s *httpSite) {
+		testkit.Must(s.t, s.core.Broker().Admin().DeleteStream(s.t.Context(), brokertest.Named("s")))
+	}
+	for name, tt := range map[string]struct {
+		upset func(*httpSite)
+		ends  bool
+	}{
+		"deleted":   {remove, true},
+		"recreated": {func(s *httpSite) { s.recreate(1); s.storeWords("x=1 y=1 z=1") }, true},
+		"trimmed":   {func(s *httpSite) { s.trimFirstShard(3) }, false},
+	} {
+		for _, noReconnect := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " NoReconnect=", noReconnect), func(t *testing.T) {
+				t.Parallel()
+				testkit.Simulate(t, func(t *testing.T) {
+					s := &httpSite{t: t, c: brokertest.NewCluster(t)}
+					s.core = s.c.AddStandalone("core").Start()
+					s.at = s.core
+					s.create("Durable", 1)
+					sub, err := s.at.Client().Subscribe(t.Context(), brokertest.StreamOf("s"), client.SubscribeConfig{
+						Start: client.Earliest(), LatestPerKey: true, Metadata: true, NoReconnect: noReconnect,
+					})
+					testkit.Must(t, err)
+					s.storeWords("a=1 b=1 c=1")
+					time.Sleep(time.Second)
+					tt.upset(s)
+					for _, want := range []string{"a=1", "b=1", "c=1"} {
+						if e, err := sub.Next(brokertest.Bounded(t)); err != nil || wordOf(e) != want {
+							t.Fatalf("read a buffered round: got %q, %v; want %s", e.Payload, err, want)
+						}
+						time.Sleep(time.Second)
+					}
+					if !tt.ends {
+						return
+					}
+					if e, err := sub.Next(brokertest.Bounded(t)); !errors.Is(err, io.EOF) {
+						t.Errorf("read past the last round: got %q, %v; want io.EOF", e.Payload, err)
+					}
+				})
+			})
+		}
+	}
 }
