@@ -56,6 +56,7 @@ func (s *Subscription) NextFrames(ctx context.Context) ([]Frame, error) {
 		}
 		var end *streamEnd
 		var err error
+		s.dec.recovery.armed = false // a relay must pass skipped offsets on unchanged, so that its subscribers can examine them
 		s.frames, end, err = s.dec.decodeFrames(s.frames, s.current.Frames, s.reportGap)
 		if len(s.frames) == 0 {
 			s.adoptPosition(end)

@@ -45,6 +45,7 @@ type SubscribeConfig struct {
 	// LatestPerKey delivers records in rounds. A round has the last record of each key between the position and a fixed
 	// offset, including tombstones, and every record without a key. From Earliest, the first round has the current values.
 	// A slow subscriber receives fewer rounds. Only the end of a round, and not LiveOffset, shows that no key is missing.
+	// After a gap, which includes continuing across a restore or a forced promotion, discard the keys and start again.
 	// A broker that lacks the feature causes an *UnsupportedError.
 	LatestPerKey bool
 	// Interval, if set, limits the rounds to one in each such period. It requires LatestPerKey, and is at most an hour.
@@ -173,6 +174,11 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		// Expect the requested offset. If delivery starts later, the first batch shows whether the offsets in between
 		// were control records or lost records.
 		sub.dec.expected = cfg.Start.offset
+	}
+	if continues := cfg.Start.offset > 0 && cfg.Start.horizon != 0; continues {
+		sub.dec.recovery.armed = cfg.LatestPerKey
+	} else {
+		sub.dec.recovery.known = a.liveOffset
 	}
 	sub.position.Store(sub.dec.expected)
 	sub.horizon.Store(uint64(cfg.rejectedHorizon))

@@ -24,6 +24,7 @@ type decoder struct {
 	purgedBefore uint64
 	// rounds is set if a position notice ends a round. The notice sets roundEnded, which stops decoding until it is cleared.
 	rounds, roundEnded bool
+	recovery           recoveryWatch
 	// recent identifies the first record of the last batch.
 	recent fingerprint
 
@@ -156,6 +157,9 @@ func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipp
 		next.Gap = base - d.expected - min(skipped, base-d.expected)
 		if d.expected < min(base, d.purgedBefore) {
 			next.Gap, next.Skipped, d.purgedBefore = base-d.expected, 0, 0
+		}
+		if d.recovery.passes(d.expected, base) {
+			next.Gap, next.Skipped = base-d.expected, 0
 		}
 		if next.Gap > 0 {
 			gap(d.expected, d.expected+next.Gap)

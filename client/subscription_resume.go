@@ -200,6 +200,9 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 		s.interruption.lastErr = &ProtocolError{Where: whereControl, Err: errors.New("the stream no longer has offsets")}
 		return s.interruption.lastErr
 	}
+	if s.dec.recovery.armed = s.cfg.LatestPerKey; restarted {
+		s.dec.recovery.known = a.liveOffset
+	}
 	return s.adoptAttachment(a, restarted)
 }
 

@@ -4,18 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync/atomic"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
-	"felix.dev/felix/internal/rules/offsetgap"
 )
 
 // tableRowBytes estimates the memory of a table's entry, without its key and value.
 const tableRowBytes = 64
 
-var errTableGap = errors.New("records were removed before the table read them")
+var errTableGap = errors.New("records were removed or lost before the table read them")
 
 // tableRows is a set of keys and values. The zero value is empty.
 type tableRows struct {
@@ -69,25 +67,13 @@ func (t *Table) subscribe(ctx context.Context) (_ *tableFeed, err error) {
 				}
 			},
 		},
-		MaxRankBytes: max(t.cfg.MaxBytes, defaultMaxRankBytes), ConfigureShard: f.watchPromotion, onSyncChanged: f.syncChanged,
+		MaxRankBytes: max(t.cfg.MaxBytes, defaultMaxRankBytes), onSyncChanged: f.syncChanged,
 	})
 	if opened.Store(true); err != nil {
 		f.stop(err)
 		return nil, err
 	}
 	return f, nil
-}
-
-// watchPromotion ends the feed if a shard passes the offsets that a forced promotion has skipped after an interruption.
-// The promotion can have lost the successor of a record that an interrupted round had omitted.
-func (f *tableFeed) watchPromotion(cfg *SubscribeConfig) {
-	firstResumed := uint64(math.MaxUint64)
-	cfg.OnResumed = func(r Resumed) { firstResumed = min(firstResumed, r.Position) }
-	cfg.OnRound = func(position uint64) {
-		if offsetgap.LatestEnd(position) > firstResumed {
-			f.stop(errTableGap)
-		}
-	}
 }
 
 func (f *tableFeed) close() {

@@ -369,3 +369,45 @@ func TestGoSlowSubscriberKeepsRoundsThatItCannotReadAgain(t *testing.T) {
 		}
 	}
 }
+
+// The first round omits k=1. The recovered stream has the position within that round, but lacks k=2.
+func TestGoRoundThatContinuesAcrossARecoveryReportsAGap(t *testing.T) {
+	for name, lose := range map[string]func(*httpSite) (source *httpSite, recoverStream func()){
+		"promotion": func(s *httpSite) (*httpSite, func()) {
+			source := s.addSource("Durable")
+			s.createStandbyOf(source, "Durable")
+			source.storeWords("k=1 a=1 b=1")
+			s.copyFrom(source, 0)
+			return source, s.forcePromotion
+		},
+		"restore": func(s *httpSite) (*httpSite, func()) {
+			s.create("Durable", 1)
+			s.storeWords("k=1 a=1 b=1")
+			return s, func() { s.restoreUpTo(3) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) {
+				s := &httpSite{t: t, c: brokertest.NewCluster(t)}
+				s.core = s.c.AddStandalone("core").Start()
+				s.at = s.core
+				source, recoverStream := lose(s)
+				source.storeWords("k=2")
+				var gapsFrom []uint64
+				cfg := roundsFrom(client.Earliest())
+				cfg.OnGap = func(from, _ uint64) { gapsFrom = append(gapsFrom, from) }
+				_, cp, err := source.readWords(cfg, 1)
+				testkit.Must(t, err)
+				recoverStream()
+				s.wantWords(cfg, "a=1 b=1 k=1")
+				cfg.Checkpoint = cp
+				cfg.Checkpoint = s.wantWords(cfg, "b=1")
+				s.storeWords("c=1")
+				if s.wantWords(cfg, "c=1"); !slices.Equal(gapsFrom, []uint64{3}) {
+					t.Errorf("read from the start, and continue twice: got gaps from %v, want one from 3", gapsFrom)
+				}
+			})
+		})
+	}
+}
