@@ -19,11 +19,11 @@ type Env struct {
 	Sources        settings.Sources
 	Version        string
 	Program        string // the name used to invoke the program, for suggested commands; defaults to "felix"
+	// HoldSecondSignal is a result of NotifyContext, or nil.
+	HoldSecondSignal func()
 
 	// holdSIGPIPE, if set, makes writes to a closed pipe fail instead of ending the process, until release is called.
 	holdSIGPIPE func() (release func())
-	// holdSecondSignal, if set, makes a second SIGINT or SIGTERM harmless until repeatedSignalDelay after the first.
-	holdSecondSignal func()
 	// terminationLog is the file in which serve records its failure, if that file exists.
 	terminationLog string
 }
@@ -31,12 +31,10 @@ type Env struct {
 // repeatedSignalDelay covers the two copies of one signal that timeout(1) sends, to the process and then to its group.
 const repeatedSignalDelay = time.Second
 
-// Main runs the command line of this process and returns its exit status.
-//
-// The first SIGINT or SIGTERM starts a graceful shutdown. The second terminates the process immediately.
-func Main(version string) int {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
+// NotifyContext returns a context that the first of the signals cancels. A second signal terminates the process, except
+// within repeatedSignalDelay of the first if holdSecond has been called.
+func NotifyContext(signals ...os.Signal) (ctx context.Context, holdSecond, stop func()) {
+	ctx, stop = signal.NotifyContext(context.Background(), signals...)
 	var held atomic.Bool
 	context.AfterFunc(ctx, func() {
 		if held.Load() {
@@ -44,10 +42,19 @@ func Main(version string) int {
 		}
 		stop()
 	})
+	return ctx, func() { held.Store(true) }, stop
+}
+
+// Main runs the command line of this process and returns its exit status.
+//
+// The first SIGINT or SIGTERM starts a graceful shutdown. The second terminates the process immediately.
+func Main(version string) int {
+	ctx, holdSecond, stop := NotifyContext(os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	env := Env{
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
 		Sources: settings.SystemSources(), Version: version, Program: os.Args[0], holdSIGPIPE: holdSIGPIPE,
-		holdSecondSignal: func() { held.Store(true) }, terminationLog: kubernetesTerminationLog,
+		HoldSecondSignal: holdSecond, terminationLog: kubernetesTerminationLog,
 	}
 	return Run(ctx, env, os.Args[1:])
 }

@@ -21,7 +21,7 @@ func (o *subOptions) continueAt(at client.Checkpoint) {
 
 // openCheckpoint opens the file of --checkpoint, and makes the subscription continue at its position.
 func (r *subRun) openCheckpoint() error {
-	if hold := r.app.env.holdSecondSignal; hold != nil { // so that the last save can finish
+	if hold := r.app.env.HoldSecondSignal; hold != nil { // so that the last save can finish
 		hold()
 	}
 	o := r.opts

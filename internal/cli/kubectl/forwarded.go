@@ -58,7 +58,7 @@ func (a *app) runForwarded(ctx context.Context, api *kube.API, f *clientFlags, b
 		}
 		return a.env.Stderr.Write(b)
 	})}
-	env.Sources.Getenv = a.env.Getenv
+	env.Sources.Getenv, env.HoldSecondSignal = a.env.Getenv, a.env.holdSecondSignal
 	status, err := felix.RunConnected(ctx, env, conn, c.CommandLine())
 	if cause := context.Cause(ctx); errors.Is(cause, errStdoutClosed) || errors.Is(cause, errLifetimeExceeded) {
 		return true, cause

@@ -71,6 +71,12 @@ func TestPubAndSubThroughPortForward(t *testing.T) {
 	if got := w.ok(onDemo("sub", "--from", "earliest", "--to-end", "--", "--key", "split")...); got != "four\n" {
 		t.Errorf("sub of a key from --key-separator: got %q, want %q", got, "four\n")
 	}
+	holds := 0
+	w.holdSecondSignal = func() { holds++ }
+	w.ok(onDemo("sub", "--to-end")...)
+	if w.ok(onDemo("sub", "--to-end", "--", "--checkpoint", w.file("pos"))...); holds != 1 {
+		t.Errorf("sub without and with --checkpoint: got %d requests to ignore a repeated signal, want 1", holds)
+	}
 	w.fails("increase --for", onDemo("sub", "--for", "1s")...)
 	w.fails("invalid --via", onDemo("sub", "--via", "udp")...)
 

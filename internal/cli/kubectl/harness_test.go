@@ -37,6 +37,8 @@ type testEnv struct {
 	t     *testing.T
 	dir   string
 	named int
+	// holdSecondSignal is passed to the commands.
+	holdSecondSignal func()
 }
 
 // suffix returns a unique suffix for a pod that a command creates.
@@ -123,7 +125,7 @@ func (w *testEnv) runAs(stdin string, notice time.Duration, args ...string) resu
 	var out, errs bytes.Buffer
 	env := Env{
 		Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs, Getenv: func(string) string { return "" },
-		Now: func() time.Time { return now }, Suffix: w.suffix, Version: "test", ObserveTimeout: notice,
+		Now: func() time.Time { return now }, Suffix: w.suffix, Version: "test", ObserveTimeout: notice, holdSecondSignal: w.holdSecondSignal,
 	}
 	status := Run(ctx, env, append([]string{"--kubeconfig", w.file("kubeconfig")}, args...))
 	return result{status, out.String(), errs.String()}

@@ -8,6 +8,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"felix.dev/felix/internal/cli/felix"
 )
 
 // Env provides a command's standard streams, environment variables and clock, so that tests can replace them.
@@ -22,6 +24,8 @@ type Env struct {
 	// ObserveTimeout is how long to wait for the operator to observe a spec change. When it expires, the backup command
 	// fails and other commands print a warning.
 	ObserveTimeout time.Duration
+
+	holdSecondSignal func() // see felix.Env
 }
 
 // Main runs the process's command line and returns its exit status. The first SIGINT, SIGTERM or SIGHUP cancels the
@@ -32,12 +36,12 @@ func Main(version string) int {
 	if !signal.Ignored(syscall.SIGHUP) {
 		signals = append(signals, syscall.SIGHUP)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), signals...)
+	ctx, holdSecond, stop := felix.NotifyContext(signals...)
 	defer stop()
-	context.AfterFunc(ctx, stop)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	env := Env{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv, Now: time.Now, Suffix: randomSuffix, Version: version, ObserveTimeout: defaultObserveTimeout}
+	env.holdSecondSignal = holdSecond
 	if !isTerminal(os.Stdout) {
 		// A closed pipe, as with `| head`, must cancel the command like Ctrl-C. The default SIGPIPE action would kill the
 		// process and leave its client pod behind.
