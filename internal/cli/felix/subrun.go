@@ -313,7 +313,7 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 		OnGap: func(from, to uint64) {
 			r.gaps.Add(to - from)
 			notice := r.notice
-			if !r.started.Load() && r.opts.positions() == nil { // no record may follow to show that a key's last write is missing
+			if r.opts.latestPerKey || !r.started.Load() && r.opts.positions() == nil { // no record may follow to show that a key's last write is missing
 				notice = r.app.notice
 			}
 			notice("offsets %d to %d%s are missing", from, to-1, of())
