@@ -395,3 +395,32 @@ func TestHTTPTableAndValueRequests(t *testing.T) {
 		}
 	})
 }
+
+// The event id has no horizon for a shard that was added later.
+func TestHTTPTableResetsForExpiredTombstonesOfAnAddedShard(t *testing.T) {
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		s.createForgetful()
+		key := keyVisiting(map[uint32]uint32{2: 1})
+		s.postNumbers(key, 0, 1, 1)
+		tables := []*pageTable{s.openTable("&key_prefix=" + key), s.openTable("&key=" + key)}
+		for _, table := range tables {
+			table.wantSynced(map[string]string{key: "0"}, 0)
+			table.disconnect()
+		}
+		s.growTo(2)
+		s.deleteKey(key)
+		for i := range 8 { // compaction keeps a shard's last record
+			s.postNumbers(fmt.Sprint("other", i), 0, 1, 1)
+		}
+		s.trimFirstShard(1) // releases the tombstone
+		time.Sleep(2 * time.Minute)
+		if _, page := s.do("GET", streamURL+"records?shard=1", ""); strings.Contains(page, `"null"`) { //nolint:bodyclose // do closes it
+			t.Fatalf("shard 1: got %s, want no tombstone", page)
+		}
+		for _, table := range tables {
+			table.wantSynced(nil, 1)
+			table.disconnect()
+			table.wantSynced(nil, 1)
+		}
+	})
+}

@@ -25,3 +25,21 @@ func TestGapOfAForcedPromotionHasAReason(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALongRangeCanSpanAPromotion(t *testing.T) {
+	end := seglog.ResumeOffset(time.Unix(1_800_000_000, 0), 0)
+	for _, c := range []struct {
+		from, to uint64
+		want     bool
+	}{
+		{1576, end, true},
+		{end - seglog.MinGap, end + 7, true},
+		{end, end + 7, false},
+		{end + 999_999, end + 1_000_001, false},
+		{7, 2 * seglog.MinGap, false},
+	} {
+		if got := maySpanPromotion(c.from, c.to); got != c.want {
+			t.Errorf("maySpanPromotion(%d, %d): got %t, want %t", c.from, c.to, got, c.want)
+		}
+	}
+}

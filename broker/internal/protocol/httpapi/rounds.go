@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"time"
 
+	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/rules/offsetgap"
@@ -81,12 +82,21 @@ func (s roundShape) EncodedSize(r stream.Record) (size int) {
 	return size + textShape{}.EncodedSize(r)
 }
 
-// missesChanges reports whether a response without latest_per_key would send a "gap" event before sub's records, or whether
-// a forced promotion lies ahead. That can have lost the successor of a record that an interrupted round omitted.
+// missesChanges reports whether the client can miss a change if shard i continues with sub instead of at from.
 func (f *follower) missesChanges(i int, from wire.Start, sub *subscription) bool {
-	_, found := f.findGap(i, from, sub.StartOffset())
-	return found || sub.missedTombstones || offsetgap.LatestEnd(max(sub.LiveOffset(), sub.Shard().Mark())) > sub.StartOffset() && from != earliest
+	if _, found := f.findGap(i, from, sub.StartOffset()); found || sub.missedTombstones {
+		return true
+	}
+	// The id has no horizon for a shard that the client has not read. Its tombstones can delete keys of other shards.
+	if f.continues() && f.id.tag != "" && f.out.loadHorizons().at(i) == 0 && sub.Horizon().Offset() > sub.StartOffset() {
+		return true
+	}
+	// A promotion can have lost the successor of a record that an interrupted round omitted.
+	return from != earliest && maySpanPromotion(sub.StartOffset(), max(sub.LiveOffset(), sub.Shard().Mark()))
 }
+
+// maySpanPromotion reports whether a forced promotion or a restore can have skipped offsets in [from, to).
+func maySpanPromotion(from, to uint64) bool { return seglog.MayHaveGap(from, offsetgap.LatestEnd(to)) }
 
 // beginRounds returns errReset if the client's keys cannot be brought up to date. Otherwise it moves f.from to the
 // subscriptions' starts, because a client without keys misses nothing.
