@@ -76,6 +76,19 @@ func TestSlowWebSocketTableHasRecentValues(t *testing.T) {
 	})
 }
 
+func TestWebSocketTableHasFullCreditUntilSynced(t *testing.T) {
+	t.Parallel()
+	withLargeRecords(t, 10, 10<<10, func(t *testing.T, s *httpSite) {
+		call := brokertest.OpenWebSocket(t, s.c, s.at).Start(wstest.Request{Op: "GET", Path: brokertest.SocketStream + "events?latest_per_key=true"})
+		time.Sleep(time.Second)
+		s.postNumbers("later", 1, 2, 1)
+		body, _ := call.Wait() // returns no credit, so the next write times out
+		if _, rest, synced := strings.Cut(body, "event: synced\ndata: {}\n"); !synced || strings.Contains(rest, "data:") {
+			t.Errorf("without returning credit: got %d bytes that end with %q, want synced as the last event", len(body), body[max(len(body)-80, 0):])
+		}
+	})
+}
+
 // The credit stays overdrawn for longer than the slow-consumer timeout.
 func TestWebSocketTableThatReturnsCreditSlowlyIsNotEnded(t *testing.T) {
 	t.Parallel()
@@ -125,7 +138,7 @@ func TestWebSocketTableNeedsNoResetForAShardThatItHasNotRead(t *testing.T) {
 		s.postNumbers("large", 1, 2, 20<<10)
 		s.growTo(2)
 		s.postNumbers(keyVisiting(map[uint32]uint32{2: 1}), 2, 3, 1)
-		call := brokertest.OpenWebSocket(t, s.c, s.at).Start(wstest.Request{Op: "GET", Path: brokertest.SocketStream + "events?latest_per_key=true"})
+		call := brokertest.OpenWebSocket(t, s.c, s.at).Start(wstest.Request{Op: "GET", Path: brokertest.SocketStream + "events?latest_per_key=true", Credit: 8 << 10})
 		s.awaitExpiry(1)
 		events := ssetest.NewReader(call).WithSynced()
 		for _, want := range [][2]string{{"start", ""}, {"", "1"}, {"synced", ""}} {

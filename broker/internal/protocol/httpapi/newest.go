@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/stream"
@@ -23,6 +24,8 @@ const (
 	rankFixedBytes = 18 // a multiple of 3, so that the key can be encoded separately
 
 	reasonTooManyKeys = "too_many_keys"
+	// fatalReconnectDelay slows an EventSource, which reconnects even after a fatal error and then receives every key again.
+	fatalReconnectDelay = time.Minute
 )
 
 var errRankLine = errors.New("httpapi: malformed rank line")
@@ -79,6 +82,9 @@ func (n *newestFilter) admit(shard uint32, offset uint64, r *wire.Attributes) (b
 		return newest, nil
 	}
 	if limit := n.memory.Scale(maxNewestBytes, newestShare); n.reserved >= limit {
+		if n.synced { // the filter remembers deleted and expired keys, so a new one can be smaller
+			return false, errReset
+		}
 		e := newError(wire.CodeLimitExceeded, reasonTooManyKeys, "the stream's publishers choose different shards for a key, and comparing "+
 			"the records of this many keys takes more than %d bytes; select fewer keys with key_prefix, or omit %s", limit, latestParam)
 		e.Retry = wire.RetryFatal

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"testing"
 
 	"felix.dev/felix/broker/internal/base/memory"
@@ -58,5 +59,22 @@ func TestNewestFilterFailsBeyondItsShareOfMemory(t *testing.T) {
 	}
 	if filter.release(); budget.Used(memory.Subscriptions) != 0 {
 		t.Errorf("after release: got %d bytes charged, want 0", budget.Used(memory.Subscriptions))
+	}
+}
+
+func TestResponseWithTooManyKeysEnds(t *testing.T) {
+	for synced, want := range map[bool]string{false: `(?s)retry: 60\d{3}\nevent: end\n.*"too_many_keys"`, true: `\n\nevent: end\n.*"reset"`} {
+		w, out := testWriter(t, 2)
+		w.memory = memory.New(newestStepBytes*newestShare, nil)
+		s := shardWriter{out: w, ranks: &rankReader{filter: newTestFilter(w.memory)}}
+		s.ranks.filter.synced = synced
+		var err error
+		for key := 0; err == nil && key < newestStepBytes; key++ {
+			_, err = s.Write(append(appendRankLine(nil, 7, &wire.Attributes{Key: fmt.Append(nil, key)}), "data: x\nid: 8\n\n"...))
+		}
+		testkit.Must(t, s.Close())
+		if got := out.String(); !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("synced=%t: got a response that ends with %q, want %s", synced, got[max(len(got)-400, 0):], want)
+		}
 	}
 }

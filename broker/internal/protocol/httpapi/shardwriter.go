@@ -131,6 +131,9 @@ func (s *shardWriter) rewriteIDs(b []byte) error {
 		isID, complete := s.scan(line)
 		if s.ranks != nil {
 			if omit, err := s.ranks.read(line); err != nil {
+				if !retryable(err) {
+					out = append(out, retryField(fatalReconnectDelay)...)
+				}
 				w.endLocked(out, err, !s.ranks.filter.watches)
 				return err
 			} else if omit {

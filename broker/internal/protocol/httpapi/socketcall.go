@@ -229,9 +229,7 @@ func (p orderedPlace) Publish(batch *stream.Publish) {
 // follow starts a subscription, which has no goroutine while it is idle.
 func (c *socketCall) follow(f *follower, subs []*subscription) {
 	s := c.socket
-	if c.subscribed, c.rounds = true, f.latestPerKey; c.rounds && c.defaultCredit {
-		c.credit.Add(wsapi.RoundCredit - wsapi.DefaultCredit)
-	}
+	c.subscribed, c.rounds = true, f.latestPerKey
 	context.AfterFunc(c.ctx, f.out.abort)
 	c.land()
 	f.start(c, nil, subs, 0) // the connection has pings instead of keep-alive comments
@@ -241,6 +239,14 @@ func (c *socketCall) follow(f *follower, subs []*subscription) {
 		f.wait()
 		c.end(socketEnd{Status: http.StatusOK})
 	})
+}
+
+// synced reduces the default credit of a subscription with latest_per_key once it has loaded the current values. The caller
+// holds the write lock, so that no write has been promised.
+func (c *socketCall) synced() {
+	if c.rounds && c.defaultCredit {
+		c.credit.Add(wsapi.RoundCredit - wsapi.DefaultCredit)
+	}
 }
 
 func (c *socketCall) addCredit(n int64) {

@@ -48,11 +48,16 @@ func (u *unsyncedShards) remove(i int) (last bool) {
 // shardSynced records that shard i has sent its history, and sends the "synced" event after the last shard. A watch has
 // such an event for each snapshot instead.
 func (f *follower) shardSynced(i int) {
-	if w := &f.out; f.keys == nil && f.unsynced.remove(i) && w.lock() {
-		defer w.unlock()
-		if f.newest != nil {
-			f.newest.synced = true
-		}
-		_ = w.write(appendNotice(nil, "synced", shardNotice{}, w.id())) // a failed write aborts the response
+	w := &f.out
+	if f.keys != nil || !f.unsynced.remove(i) || !w.lock() {
+		return
+	}
+	defer w.unlock()
+	_ = w.write(appendNotice(nil, "synced", shardNotice{}, w.id())) // a failed write aborts the response
+	if f.newest != nil {
+		f.newest.synced = true
+	}
+	if call := f.request.call; call != nil {
+		call.synced()
 	}
 }

@@ -19,7 +19,8 @@ const (
 	MaxData       = 64 << 10 // the body in one Data message
 	DefaultCredit = 256 << 10
 	MaxCredit     = 1 << 30
-	// RoundCredit replaces DefaultCredit for a subscription with latest_per_key, whose values age in the client's buffer.
+	// RoundCredit replaces DefaultCredit once a subscription with latest_per_key is synced, because its values age in the
+	// client's buffer.
 	RoundCredit = 8 << 10
 )
 
