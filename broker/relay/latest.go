@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client"
 )
 
 var (
@@ -54,7 +55,8 @@ func (sh *shard) confirmEnd(ctx context.Context) error {
 
 // ReadLatest implements stream.LatestHistory.
 func (sh *shard) ReadLatest(ctx context.Context, start wire.Start, keys wire.KeyFilter, add func(*stream.Frame) error) (end uint64, err error) {
-	h, err := sh.openHistory(ctx, historyRequest{start: start, keys: keys, latestPerKey: true})
+	resumed := false // after a promotion, the successors of the records that were omitted so far can be lost
+	h, err := sh.openHistory(ctx, historyRequest{start: start, keys: keys, latestPerKey: true, onResumed: func(client.Resumed) { resumed = true }})
 	if err != nil {
 		return 0, err
 	}
@@ -70,7 +72,7 @@ func (sh *shard) ReadLatest(ctx context.Context, start wire.Start, keys wire.Key
 		sh.noteOmittedFields(frames)
 		for i := range frames {
 			f := &frames[i]
-			if f.Gap > 0 {
+			if f.Gap > 0 || resumed {
 				return 0, errHistoryGap
 			}
 			if f.Records.Count == 0 {

@@ -31,6 +31,7 @@ type historyRequest struct {
 	start        wire.Start
 	keys         wire.KeyFilter
 	latestPerKey bool
+	onResumed    func(client.Resumed) // optional
 }
 
 func (sh *shard) prepare(ctx context.Context, req historyRequest) (stream.Prepared, error) {
@@ -137,7 +138,7 @@ func (sh *shard) openHistory(ctx context.Context, req historyRequest) (*historyS
 	if err := r.slots.acquire(ctx, tenant); err != nil {
 		return nil, err
 	}
-	cfg := client.SubscribeConfig{Start: clientStart(req.start), Keys: req.keys, LatestPerKey: req.latestPerKey}
+	cfg := client.SubscribeConfig{Start: clientStart(req.start), Keys: req.keys, LatestPerKey: req.latestPerKey, OnResumed: req.onResumed}
 	sub, err := sh.subscribeWith(ctx, cfg)
 	if cfg.LatestPerKey && isUnsupported(err) {
 		cfg.LatestPerKey = false
