@@ -24,6 +24,8 @@ const tableQuery = "events?format=json&latest_per_key=true"
 type pageTable struct {
 	site  *httpSite
 	query string
+	// mayBeCut allows one response to close before its "end" event arrives.
+	mayBeCut bool
 
 	body            io.Reader
 	events          *ssetest.Reader
@@ -53,6 +55,11 @@ func (p *pageTable) step() string {
 		p.events = ssetest.NewReader(p.body).WithSynced()
 	}
 	e, err := p.events.Next()
+	if err != nil && p.mayBeCut {
+		p.mayBeCut = false
+		p.disconnect()
+		return "end"
+	}
 	if err != nil {
 		s.t.Fatalf("reading the table after %q with the values %v: %v", p.id, p.values, err)
 	}
@@ -292,6 +299,7 @@ func TestHTTPTableWithMixedWriters(t *testing.T) {
 		}
 		table.disconnect()
 		table.wantSynced(want, 1)
+		open.mayBeCut = true // the broker does not wait for the client when it detects a disagreement
 		for open.resets == 0 {
 			open.step()
 		}
