@@ -31,5 +31,5 @@ export interface Synced {
 export interface Reset {
     type: "reset";
 }
-/** An event of a subscription with `latestPerKey`. Only a subscription to one shard has gaps. */
+/** An event of a subscription with `latestPerKey`. The broker sends `reset` instead of a gap. */
 export type LatestEvent = StreamEvent | Synced | Reset;
