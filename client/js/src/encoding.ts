@@ -63,9 +63,14 @@ export function contentOf(text: string | undefined, base64 = ""): Content {
   return new Content(text ?? fromBase64(base64));
 }
 
+/** @internal Also accepts the lone surrogates by which a table names a key that is not UTF-8. */
+export function keyBytes(key: Bytes): Uint8Array {
+  return typeof key === "string" && /^[\udc00-\udcff]+$/.test(key) ? Uint8Array.from(key, (c) => c.charCodeAt(0) - 0xdc00) : toBytes(key);
+}
+
 /** @internal */
 export function percentEncode(value: Bytes): string {
-  return Array.from(toBytes(value), (byte) => {
+  return Array.from(keyBytes(value), (byte) => {
     const character = String.fromCharCode(byte);
     return /[\w.~-]/.test(character) ? character : `%${byte.toString(16).padStart(2, "0")}`;
   }).join("");

@@ -1,5 +1,5 @@
 import type { Connection } from "./connection.js";
-import { type Bytes, parseExact, percentEncode, query, toBytes, toText } from "./encoding.js";
+import { type Bytes, keyBytes, parseExact, percentEncode, query, toBytes, toText } from "./encoding.js";
 import { FelixError } from "./errors.js";
 import { checkOptions, FOLLOW_OPTIONS } from "./options.js";
 import type { Publisher } from "./publisher.js";
@@ -146,7 +146,7 @@ export class Stream {
 
   /** Returns a key's current record, or undefined if the key is absent or deleted. */
   async value(key: Bytes): Promise<StreamRecord | undefined> {
-    const path = `${this.#path}/value${query({ format: "json", key: toBytes(key) })}`;
+    const path = `${this.#path}/value${query({ format: "json", key: keyBytes(key) })}`;
     try {
       const { body } = await this.#requester.send({ op: "GET", path }, path);
       return decodeRecord(parseExact(toText(body)));

@@ -38,6 +38,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
   readonly #user: AbortSignal;
   readonly #path: string;
   readonly #decode: Decoder<T>;
+  readonly #outlastsDeletion: boolean;
   readonly #window: number;
   readonly #controller = new AbortController();
   readonly #changed = new Condition();
@@ -50,7 +51,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
   #error: Error | undefined;
 
   /** @internal */
-  constructor(connection: Connection, path: string, decode: Decoder<T>, { after, bufferBytes = 262_144, signal }: FollowOptions) {
+  constructor(connection: Connection, path: string, decode: Decoder<T>, { after, bufferBytes = 262_144, signal }: FollowOptions, outlastsDeletion = false) {
     if (!Number.isInteger(bufferBytes) || bufferBytes < 1 || bufferBytes > 2 ** 30) {
       throw new RangeError("bufferBytes must be an integer from 1 to 1,073,741,824");
     }
@@ -61,6 +62,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
     this.#user = connection.user;
     this.#path = path;
     this.#decode = decode;
+    this.#outlastsDeletion = outlastsDeletion;
     this.#window = bufferBytes;
     this.#position = after ?? undefined;
     const close = () => this.close();
@@ -184,8 +186,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
           renewed = true;
           continue;
         }
-        // A missing stream is probably a mistake at first. Later, the stream may be in the middle of a recreation.
-        if (!(error instanceof FelixError) || !isTransient(error) || (error.code === "not_found" && this.#starts === 0)) {
+        if (!(error instanceof FelixError) || !this.#retries(error)) {
           throw error;
         }
         this.#connection.observe(socket, error);
@@ -203,6 +204,11 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
         await this.#connection.pause(backoff(failures, retryAfterMs), signal);
       }
     }
+  }
+
+  #retries(error: FelixError): boolean {
+    // A missing stream is probably a mistake at first. Later, the stream may be in the middle of a recreation.
+    return error.code === "not_found" ? this.#starts > 0 && (this.#outlastsDeletion || isTransient(error)) : isTransient(error);
   }
 
   /** Queues the events of one request, until the request ends. */

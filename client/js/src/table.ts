@@ -50,7 +50,7 @@ export class Table implements Iterable<[string, StreamRecord]> {
       throw new RangeError("maxBytes must be a positive integer");
     }
     this.#maxBytes = maxBytes;
-    this.#subscription = new Subscription(connection, path, decode, { bufferBytes, signal });
+    this.#subscription = new Subscription(connection, path, decode, { bufferBytes, signal }, true);
     this.ready = new Promise((resolve, reject) => {
       this.#onReady = resolve;
       this.#onEnd = reject;

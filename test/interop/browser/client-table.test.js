@@ -128,6 +128,26 @@ test("keys that are not UTF-8 do not collide", async (t) => {
   assert.equal(table.get("ÿ").payload.text(), "3");
 });
 
+test("a binary key's name in a table selects that key", async (t) => {
+  const { stream, send, requests } = script(t);
+  const table = stream.table();
+  await send(start, record(0, { key_base64: "/wA=", payload: "" }), synced);
+  stream.table({ key: [...table][0][0] });
+  await send(start);
+  assert.match(requests.at(-1).path, /[?&]key=%ff%00(&|$)/);
+});
+
+test("a table rebuilds when its deleted stream returns", async (t) => {
+  const { stream, send, fail, disconnect } = script(t, { onError() {} });
+  const table = stream.table();
+  await send(start, put(0, "old", "1"), synced);
+  await fail("not_found");
+  await disconnect();
+  assert.deepEqual(stateOf(table), [{ old: "1" }, false, undefined]);
+  await send(start, reset, put(0, "new", "1"), synced);
+  assert.deepEqual(stateOf(table), [{ new: "1" }, true, undefined]);
+});
+
 test("a listener that throws stops neither the table nor other listeners", async (t) => {
   const logged = t.mock.method(console, "error", () => {});
   const { stream, send } = script(t);
