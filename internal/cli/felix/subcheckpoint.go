@@ -76,7 +76,8 @@ func outputFile(w io.Writer) *os.File {
 // checkpointError is the failure of a subscription that uses a checkpoint, for which an offset is no remedy.
 type checkpointError struct {
 	error
-	file string // empty if --from had the checkpoint
+	file         string // empty if --from had the checkpoint
+	latestPerKey bool
 }
 
 // Error omits the client's advice, which names an offset of one shard.
@@ -97,6 +98,9 @@ func (e checkpointError) restartAdvice() string {
 	if e.file != "" {
 		restart = "delete " + e.file + " and " + restart
 	}
+	if e.latestPerKey { // the lost records can have changed or deleted any key
+		return "discard all keys, then " + restart
+	}
 	if cursor, ok := errors.AsType[*client.CursorError](e); ok && cursor.Reason == wire.CursorPurged {
 		return "discard all keys, then " + restart + ", or pass --skip-lost to continue without those tombstones"
 	}
@@ -115,5 +119,5 @@ func (r *subRun) withCheckpoint(err error) error {
 	if err == nil || !saved && r.opts.checkpoint.IsZero() {
 		return err
 	}
-	return checkpointError{err, r.opts.checkpointPath}
+	return checkpointError{err, r.opts.checkpointPath, r.opts.latestPerKey}
 }
