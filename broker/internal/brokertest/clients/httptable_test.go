@@ -203,6 +203,17 @@ func TestHTTPTableResetsInsteadOfAGap(t *testing.T) {
 }
 
 // createExpiring creates the stream s with an age limit.
+func TestHTTPTableResetsIfTheLogEndsBeforeItsPosition(t *testing.T) {
+	eachHTTPSite(t, func(_ *testing.T, s *httpSite) {
+		s.create("Durable", 1)
+		want, table := s.setKeys(2, 1, "a"), s.openTable("")
+		table.wantSynced(want, 0)
+		table.disconnect()
+		table.id, table.values["rolled back"] = "1"+table.id, "x"
+		table.wantSynced(want, 1)
+	})
+}
+
 func (s *httpSite) createExpiring(maxAge time.Duration) {
 	brokertest.CreateStream(s.t, s.core, admin.StreamSpec{Name: brokertest.Named("s"), Durability: "Durable", Retention: admin.Retention{MaxAge: admin.Duration(maxAge)}})
 }
@@ -379,6 +390,7 @@ func TestHTTPTableAndValueRequests(t *testing.T) {
 			{"value?key=k1&format=json", 200, `"key":"k1","payload":"a0"}`},
 			{"value?key=absent", 404, "key_not_found"},
 			{"value", 400, "exactly one"},
+			{"events?latest_per_key=true&last=1", 400, "would omit keys"},
 			{"value?key=a&key_base64=YQ", 400, "exactly one"},
 			{"value?key=a&key=b", 400, "repeated"},
 			{"value?key_base64=!", 400, "must be base64"},

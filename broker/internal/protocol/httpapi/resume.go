@@ -81,6 +81,8 @@ func (f *follower) fallback(from wire.Start, e *stream.CursorError) (wire.Start,
 	switch {
 	case e.Reason == stream.TooOld:
 		return wire.StartAt(e.Available), e.Available > from.Offset
+	case f.latestPerKey: // a reset is right even if the position becomes available, possibly with other records
+		return earliest, true
 	case f.keys != nil:
 		return earliest, f.holdsLog
 	case f.id.tag == "": // most likely the broker has lost its data, so none of its records has been delivered

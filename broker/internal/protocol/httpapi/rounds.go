@@ -26,6 +26,9 @@ func parseRounds(query url.Values) (latestPerKey bool, interval time.Duration, e
 	if latestPerKey = text == "true"; !latestPerKey && text != "false" && query.Has(latestParam) {
 		return false, 0, invalid("%s %.32q: must be true or false", latestParam, text)
 	}
+	if latestPerKey && query.Has("last") {
+		return false, 0, invalid("last cannot be combined with %s, because it would omit keys", latestParam)
+	}
 	if !query.Has(intervalParam) {
 		return latestPerKey, 0, nil
 	}
