@@ -25,7 +25,7 @@ func (sh *shard) PrepareLatest(ctx context.Context, start wire.Start, keys wire.
 		err = sh.CheckFields(ctx)
 	}
 	if err != nil {
-		return at, err
+		return stream.Prepared{}, err
 	}
 	// An interrupted round can have omitted records for the sake of later ones that this relay lacks so far.
 	if err := sh.endConfirmations.Do(ctx, sh.confirmEnd); err != nil {

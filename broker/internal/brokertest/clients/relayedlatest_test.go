@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"testing"
@@ -63,6 +64,25 @@ func TestRelaysLoadCurrentValuesFromUpstreamOnce(t *testing.T) {
 		time.Sleep(time.Second)
 		for _, table := range tables {
 			check("follow", table)
+		}
+		testkit.Must(t, p.Close(ctx))
+	})
+}
+
+func TestValueThroughARelayFollowsAcknowledgedWrites(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := brokertest.StartCore(t)
+		through := c.AddRelay("relay", []*simcluster.Node{core}).Start().Client()
+		c.Net.Delay("core", "relay", 200*time.Millisecond, 0)
+		p, err := core.Client().NewPublisher(brokertest.StreamOf("s"), client.PublisherConfig{})
+		testkit.Must(t, err)
+		for _, want := range []string{"1", "2", "3"} {
+			_, err := p.Publish(ctx, client.Message{Key: []byte("a"), Payload: []byte(want)})
+			testkit.Must(t, errors.Join(err, p.Flush(ctx)))
+			if e, _, err := through.Value(ctx, brokertest.StreamOf("s"), []byte("a")); err != nil || string(e.Payload) != want {
+				t.Errorf("value after an acknowledged write: got %q and %v, want %q", e.Payload, err, want)
+			}
 		}
 		testkit.Must(t, p.Close(ctx))
 	})
