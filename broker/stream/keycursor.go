@@ -313,21 +313,20 @@ func (s *Subscription) appendRun(p *Piece, run *keyRun, cache *atomic.Pointer[sh
 	if p.Records > 0 && base >= s.splitAfter(sent.recordsEnd-1) {
 		return false
 	}
-	end := min(run.end(), s.splitAfter(base))
-	f := Frame{Base: base, Skipped: s.skippedBefore(base, sent), TimeMicros: run.micros, Records: run.records.Slice(uint32(base-run.base), uint32(end-run.base))}
-	if expanding, ok := shape.(expandingShape); ok && f.Records.Count > 1 {
-		f.Records = f.Records.Slice(0, recordsThatFit(expanding, &f, max(run.records.Size(), largeFrameBytes)))
-	}
+	end, skipped := min(run.end(), s.splitAfter(base)), s.skippedBefore(base, sent)
 	compressed := s.opts.Compressed && s.shard.compress.Load()
 	var e *sharedEncoding
-	shared := maxShared > 0 && f.Records.Count == run.records.Count
-	if shared {
+	if maxShared > 0 && base == run.base && end == run.end() {
 		e = cache.Load()
 	}
-	if e != nil && e.skipped == f.Skipped && e.compressed == compressed {
+	if e != nil && e.skipped == skipped && e.compressed == compressed {
 		p.Bytes = append(p.Bytes, e.bytes...)
-	} else {
-		if compressed {
+	} else { // only this branch allocates a Frame
+		f := Frame{Base: base, Skipped: skipped, TimeMicros: run.micros, Records: run.records.Slice(uint32(base-run.base), uint32(end-run.base))}
+		if expanding, ok := shape.(expandingShape); ok && f.Records.Count > 1 {
+			f.Records = f.Records.Slice(0, recordsThatFit(expanding, &f, max(run.records.Size(), largeFrameBytes)))
+		}
+		if end = base + uint64(f.Records.Count); compressed {
 			shape = compressedShape{shape}
 		}
 		out, err := shape.Append(p.Bytes, &f)
@@ -335,12 +334,12 @@ func (s *Subscription) appendRun(p *Piece, run *keyRun, cache *atomic.Pointer[sh
 			s.finish(EndFailed, err)
 			return false
 		}
-		if encoded := out[len(p.Bytes):]; shared && len(encoded) <= maxShared {
-			cache.Store(&sharedEncoding{f.Skipped, compressed, append([]byte(nil), encoded...)})
+		if encoded := out[len(p.Bytes):]; maxShared > 0 && f.Records.Count == run.records.Count && len(encoded) <= maxShared {
+			cache.Store(&sharedEncoding{skipped, compressed, append([]byte(nil), encoded...)})
 		}
 		p.Bytes = out
 	}
-	p.Next, p.Records = base+uint64(f.Records.Count), p.Records+int(f.Records.Count)
+	p.Next, p.Records = end, p.Records+int(end-base)
 	sent.recordsEnd, sent.reported, s.scratch, s.keys.scans = p.Next, p.Next, p.Bytes, 0
 	if p.Next < run.end() {
 		return false

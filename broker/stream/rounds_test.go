@@ -315,7 +315,7 @@ func TestDeletedStreamDeliversItsLastValues(t *testing.T) {
 		idle, unread := m.subscribe(SubscribeOptions{Start: earliest, Interval: time.Hour}), m.subscribe(SubscribeOptions{Start: earliest, Keys: filterOf("1")})
 		idle.drain()
 		m.publishEach(3)
-		if err := m.Shard.Close(t.Context(), EndDeleted); err != nil {
+		if err := m.Close(t.Context(), EndDeleted); err != nil {
 			t.Fatal(err)
 		}
 		for _, c := range []*roundsClient{idle, unread} {

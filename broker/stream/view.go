@@ -103,7 +103,8 @@ func (v *view) Shrink(limit int64, _ bool) {
 	v.abandonFill()
 	v.fill.notBefore = time.Now().Add(refillDelay)
 	before := v.tree.Len()
-	for v.bytes() > limit && v.dropOldest(math.MaxUint64) {
+	for v.bytes() > limit && v.tree.Len() > 0 {
+		v.dropOldest(math.MaxUint64)
 	}
 	if v.tree.Len() < before/2 { // a map does not return its memory
 		v.byKey = maps.Collect(maps.All(v.byKey))
