@@ -68,7 +68,7 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 			return stream.End{}, false
 		}
 		piece, page := f.readSizes()
-		if f.sub.LatestPerKey() {
+		if f.writesSmall() {
 			piece = min(piece, roundWriteBytes)
 		}
 		p, status := f.sub.Next(piece, max(page, f.reservedBytes()))

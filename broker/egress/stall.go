@@ -43,7 +43,7 @@ func (f *feeder) stepSize() int {
 	if f.engine.cfg.Memory.UnderPressure() {
 		size = memory.SmallWriteBytes
 	}
-	if f.sub.LatestPerKey() {
+	if f.writesSmall() {
 		return min(size, roundWriteBytes)
 	}
 	return size

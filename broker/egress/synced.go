@@ -16,3 +16,9 @@ func (f *feeder) reportSynced() {
 		s.Synced()
 	}
 }
+
+// writesSmall reports whether roundWriteBytes applies. The native protocol sends the first round in ordinary writes,
+// because small ones cost QUIC more CPU. An HTTP response's small credit or send queue needs small writes throughout.
+func (f *feeder) writesSmall() bool {
+	return f.sub.LatestPerKey() && (f.syncer != nil || f.sub.Synced())
+}
