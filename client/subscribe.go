@@ -118,6 +118,8 @@ func (cfg *SubscribeConfig) validate() error {
 		return invalidRequest("subscribe: the interval %v is not between 0 and %v", cfg.Interval, wire.MaxRoundInterval)
 	case cfg.Interval > 0 && !cfg.LatestPerKey:
 		return invalidRequest("subscribe: Interval requires LatestPerKey")
+	case cfg.LatestPerKey && cfg.Start.kind == startLast && !isOneKey(cfg.Keys):
+		return invalidRequest("subscribe: LatestPerKey cannot start at the last records of several keys, because that would omit keys")
 	}
 	return checkSelection(cfg.Keys, cfg.Start.wire().Last())
 }

@@ -8,11 +8,11 @@ import (
 
 // Value returns the newest retained record of a key, with its metadata, from whichever shard has it. The found result is
 // false if the key has no record, or if the newest is a tombstone. It needs permission to subscribe to that key only.
-// To read many keys, or one key often, use OpenTable.
+// An older broker causes an *UnsupportedError. To read many keys, or one key often, use OpenTable.
 func (c *Client) Value(ctx context.Context, s Stream, key []byte) (e ShardEvent, found bool, err error) {
-	sub, err := c.SubscribeAll(ctx, s, StreamConfig{
-		SubscribeConfig: SubscribeConfig{Start: Last(1), Keys: Keys(string(key)), Metadata: true, EndOnRecreated: true}, ToEnd: true,
-	})
+	// With LatestPerKey, a relay confirms that it has every acknowledged write.
+	cfg := SubscribeConfig{Start: Last(1), Keys: Keys(string(key)), Metadata: true, EndOnRecreated: true, LatestPerKey: true}
+	sub, err := c.SubscribeAll(ctx, s, StreamConfig{SubscribeConfig: cfg, ToEnd: true})
 	if err != nil {
 		return ShardEvent{}, false, err
 	}
@@ -29,6 +29,13 @@ func (c *Client) Value(ctx context.Context, s Stream, key []byte) (e ShardEvent,
 			return e, true, nil
 		}
 	}
+}
+
+func isOneKey(keys KeyFilter) bool {
+	for term := range keys.Terms() {
+		return !term.Prefix && keys.Len() == 1
+	}
+	return false
 }
 
 // deletedAsNotFound replaces the io.EOF that ends a subscription to a deleted stream.

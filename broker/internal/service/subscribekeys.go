@@ -82,12 +82,9 @@ func (c *Conn) subscribeAt(at *Location, o stream.SubscribeOptions) (*stream.Sub
 }
 
 func (c *Conn) subscribeAtLast(at *Location, o stream.SubscribeOptions, n int) (*stream.Subscription, error) {
-	latest := stream.SubscribeOptions{}
+	latest := stream.SubscribeOptions{LatestPerKey: o.LatestPerKey} // that option makes a fed shard confirm its end
 	if err := c.prepareStart(at.Place, &latest); err != nil {
 		return nil, err
-	}
-	if n == 1 && !o.Keys.IsZero() {
-		latest.Live = max(latest.Live, c.confirmedEnd(at.Place))
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.svc.PrepareWait)
 	defer cancel()
@@ -118,22 +115,6 @@ func (c *Conn) subscribeAtLast(at *Location, o stream.SubscribeOptions, n int) (
 		return nil, err
 	}
 	return c.subscribeAtFound(at, o, offset, mark)
-}
-
-// confirmEndTimeout limits the wait for a fed shard's source, without which the cached records remain readable.
-const confirmEndTimeout = 2 * time.Second
-
-// confirmedEnd returns the end of a fed shard's source, so that a read of a key's current value follows every acknowledged
-// write. It returns 0 for a local shard, and if the source does not respond.
-func (c *Conn) confirmedEnd(place stream.Place) uint64 {
-	source, ok := place.(stream.LatestPreparer)
-	if !ok {
-		return 0
-	}
-	ctx, cancel := context.WithTimeout(c.ctx, confirmEndTimeout)
-	defer cancel()
-	at, _ := source.PrepareLatest(ctx, wire.Start{}, wire.KeyFilter{}) // at is zero after an error
-	return at.Live
 }
 
 // subscribeAtFound subscribes at the offset that a search for the last records below mark has found.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,5 +86,12 @@ func TestValueThroughARelayFollowsAcknowledgedWrites(t *testing.T) {
 			}
 		}
 		testkit.Must(t, p.Close(ctx))
+		c.Net.Cut("core", "relay")
+		if e, _, err := through.Value(ctx, brokertest.StreamOf("s"), []byte("a")); err == nil {
+			t.Errorf("value without the upstream: got %q, want an error", e.Payload)
+		}
+		if _, err := through.Subscribe(ctx, brokertest.StreamOf("s"), client.SubscribeConfig{Start: client.Last(1), LatestPerKey: true}); err == nil || !strings.Contains(err.Error(), "omit keys") {
+			t.Errorf("last record of all keys: got %v, want a rejection", err)
+		}
 	})
 }

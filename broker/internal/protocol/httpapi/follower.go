@@ -141,7 +141,8 @@ func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, 
 		shape := changeShape{shard, f.tag, *f.keys}
 		sub.Subscription, sub.watch, err = f.request.WatchSource(src, shard, from, shape, shape.encodePage)
 	} else {
-		o := stream.SubscribeOptions{Start: from, Shape: textShape{f.tag}, Seals: f.plan != nil, LatestPerKey: f.latestPerKey, Interval: f.interval}
+		o := stream.SubscribeOptions{Start: from, Shape: textShape{f.tag}, Seals: f.plan != nil, Interval: f.interval}
+		o.LatestPerKey = f.latestPerKey || f.looksUp // a value must follow every acknowledged write
 		if f.latestPerKey {
 			o.Shape = roundShape{shard, f.tag, f.asJSON, f.newest != nil}
 		} else if f.asJSON {
