@@ -39,7 +39,7 @@ var expectedOutput = map[string][][]string{
 	"docs/start/go-client.md": {
 		devBrokerOutput,
 		nil,
-		{`(?m)^shard 2, offset 0: payment 0\nshard 2, offset 1: payment 1\nshard 2, offset 2: payment 2\nresume at \[0 0 3 0\]$`},
+		{`(?m)^shard 2, offset 0: payment 0\nshard 2, offset 1: payment 1\nshard 2, offset 2: payment 2\nnext offsets: \[0 0 3 0\]$`},
 	},
 	"docs/start/http.md": {
 		{`HTTP +http://127\.0\.0\.1:5080`},
@@ -47,6 +47,8 @@ var expectedOutput = map[string][][]string{
 		{`"payload":"hello"\},\{.*\}\],"next":2,"end":3\}`},
 		{`id: 0@\w+\n\ndata: hello\nid: 1@\w+\n\ndata: \{"n":1\}\nid: 2@\w+\n\n`},
 		{`"shards":1\}\nid: 2@\w+\n\ndata: \{"n":2\}\nid: 3@\w+\n\n`},
+		{`(?m)^102$`},
+		{`data: 102\nid: 6@\w+\n\nevent: synced\ndata: \{\}\n`},
 	},
 	"docs/start/python-client.md": {
 		devBrokerOutput,

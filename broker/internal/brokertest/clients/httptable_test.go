@@ -444,3 +444,27 @@ func TestHTTPTableResetsForExpiredTombstonesOfAnAddedShard(t *testing.T) {
 		}
 	})
 }
+
+func TestViewMetricsCountMemoryAndScans(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
+		s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
+		s.at = s.core
+		s.create("Durable", 1)
+		values := s.setKeys(20, 2, "a")
+		load := func(what string, wantBytes bool, wantMisses float64) {
+			s.openTable("").wantSynced(values, 0)
+			metric := func(name string) float64 { return brokertest.Metric(t, s.core, "felix_view_"+name) }
+			if bytes, fills, misses := metric("bytes"), metric("fills_total"), metric("misses_total"); (bytes > 0) != wantBytes || fills != 1 || misses != wantMisses {
+				t.Errorf("%s: got %v bytes, %v fills and %v misses, want bytes %v, 1 fill and %v misses", what, bytes, fills, misses, wantBytes, wantMisses)
+			}
+		}
+		load("first load", true, 0)
+		budget := s.core.Memory()
+		limit := budget.Limit()
+		budget.Resize(1 << 10)
+		budget.Resize(limit)
+		load("load after an eviction", false, 1)
+	})
+}

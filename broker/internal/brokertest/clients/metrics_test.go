@@ -113,6 +113,8 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 		"felix_compaction_pending_bytes",
 		// TestSizeLimitEvictsValuesThatDoNotFit checks this one.
 		"felix_compaction_evictions_total",
+		// TestViewMetricsCountMemoryAndScans checks these.
+		"felix_view_bytes", "felix_view_fills_total", "felix_view_misses_total",
 		// The tests of wrong clocks move these.
 		"felix_clock_unconfirmed_downtime_seconds", "felix_clock_offset_seconds", "felix_clock_problem",
 		// TestFetchersShareOneEncoding in package kafka checks these.
