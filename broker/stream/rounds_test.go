@@ -13,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 // roundsModel is a shard and the records that were published to it.
@@ -150,7 +151,11 @@ func (c *roundsClient) check(end uint64) {
 func TestTableEqualsTheShardAfterEveryRound(t *testing.T) {
 	keys := []string{"-", "", "a", "a", "a", "ab", "abc", "b", "c", "d", "\xff"}
 	filters := []wire.KeyFilter{{}, {}, {}, filterOf("a"), filterOf("a*"), filterOf("b", "c"), filterOf("none")}
-	for seed := range uint64(120) {
+	seeds := uint64(120)
+	if testkit.Short(t) {
+		seeds = 30
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				rng := rand.New(rand.NewPCG(seed, 0))
@@ -205,8 +210,8 @@ func TestTableEqualsTheShardAfterEveryRound(t *testing.T) {
 					c.Close()
 				}
 				time.Sleep(unusedViewLifetime + time.Second)
-				if got := m.budget.Views().Bytes.Load() + m.Shard.keys.size.Load(); got != 0 || len(m.views.views) != 0 {
-					t.Errorf("without subscriptions: got %d bytes in %d views, want none", got, len(m.views.views))
+				if got := m.budget.Views().Bytes.Load() + m.Shard.keys.size.Load(); got != 0 || m.HasViews() {
+					t.Errorf("without subscriptions: got %d bytes and views %v, want none", got, m.HasViews())
 				}
 			})
 		})
