@@ -87,8 +87,9 @@ type Config struct {
 	// Now is the clock for record timestamps, retention and the expiry of OIDC and Kubernetes tokens. It is trusted. If
 	// Now is nil, the broker uses the host's clock, which it checks for jumps and compares with its peers' clocks.
 	Now func() time.Time `json:"-"`
-	// Log receives the broker's log, which is discarded if Log is nil. Registry receives the metrics that /metrics
-	// exports, and is created if nil. Version and Revision are exported as build information.
+	// Log receives the broker's log, which is discarded if Log is nil. Audit lines have the level Info and the attribute
+	// audit=true. Registry receives the metrics that /metrics exports, and is created if nil. Version and Revision are
+	// exported as build information.
 	Log               *slog.Logger         `json:"-"`
 	Registry          *prometheus.Registry `json:"-"`
 	Version, Revision string               `json:"-"`

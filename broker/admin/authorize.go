@@ -90,12 +90,16 @@ func (n Name) authStream() auth.Stream {
 // authenticated returns a handler that calls next if the request has a certificate that permits it, or a valid token.
 func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Principal) error) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
+		serve := func(p Principal) error {
+			auditOf(r.Context()).setCaller(p)
+			return next(w, r, p)
+		}
 		token, ok := bearerToken(r)
 		switch mirror := hasCertificate(r, mirrorURI); {
 		case hasCertificate(r, OperatorURI):
-			return next(w, r, certificatePrincipal(OperatorURI))
+			return serve(certificatePrincipal(OperatorURI))
 		case mirror && isMirrorRequest(r):
-			return next(w, r, certificatePrincipal(mirrorURI))
+			return serve(certificatePrincipal(mirrorURI))
 		case mirror && !ok:
 			return &Error{Code: CodeForbidden, Retry: RetryFatal, Message: "a mirror's certificate permits only reading and demoting streams"}
 		case !ok:
@@ -108,7 +112,7 @@ func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Pri
 			}
 			return err
 		}
-		return next(w, r, p)
+		return serve(p)
 	}
 }
 
@@ -210,14 +214,7 @@ func forbidden(actions string, n Name) *Error {
 }
 
 func requireManage(ctx context.Context, p Principal, n Name) error {
-	granted, err := p.Allows(ctx, auth.StreamManage, n)
-	if err != nil {
-		return err
-	}
-	if !granted {
-		return forbidden(string(auth.StreamManage), n)
-	}
-	return nil
+	return requireAll(ctx, p, n, auth.StreamManage)
 }
 
 // requireSetOwner checks the permission to set a stream's owner. Kubernetes permissions are checked on the owner, so

@@ -209,6 +209,7 @@ func requireAll(ctx context.Context, p Principal, name Name, actions ...auth.Act
 			return forbidden(string(action), name)
 		}
 	}
+	auditOf(ctx).authorized = true
 	return nil
 }
 
@@ -291,6 +292,7 @@ func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principa
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
+	auditOf(r.Context()).Object = req.Spec.String()
 	if err := req.Spec.CatalogName().ValidateEntry(); err != nil {
 		return invalidRequest("%v", err)
 	}
@@ -313,7 +315,6 @@ func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principa
 	if err != nil {
 		return err
 	}
-	s.cfg.Log.Info("stream restore requested", "stream", req.Spec.String(), "source", req.Source, "by", p.ID())
 	writeJSON(w, http.StatusOK, st)
 	return nil
 }
@@ -334,7 +335,6 @@ func (s *Server) finishRestore(w http.ResponseWriter, r *http.Request, p Princip
 	if err != nil {
 		return err
 	}
-	s.cfg.Log.Info("stream restored", "stream", name.String(), "by", p.ID())
 	writeJSON(w, http.StatusOK, st)
 	return nil
 }

@@ -25,6 +25,7 @@ func requireDelete(ctx context.Context, p Principal, n Name) error {
 		return nil
 	}
 	if owner, err := ownsBrokers(ctx, p); err != nil || owner {
+		auditOf(ctx).authorized = owner
 		return err
 	}
 	return denied

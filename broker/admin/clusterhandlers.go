@@ -123,24 +123,14 @@ func (s *Server) setCluster(w http.ResponseWriter, r *http.Request, p Principal)
 	case req.ClusterChange == (ClusterChange{}):
 		return invalidRequest("at least one of replicas, voters, groups and auto_rebalance is required")
 	}
-	err := s.cfg.Cluster.SetCluster(r.Context(), req.ClusterChange)
-	s.cfg.Log.Info("cluster change requested", "path", r.URL.Path, "method", r.Method, "replicas", req.Replicas, "voters", req.Voters,
-		"groups", req.Groups, "auto_rebalance", switchText(req.AutoRebalance), "request", req.RequestID, "by", p.ID(), "error", err)
-	if err != nil {
+	if err := s.cfg.Cluster.SetCluster(r.Context(), req.ClusterChange); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-func switchText(on *bool) string {
-	if on == nil {
-		return "unchanged"
-	}
-	return strconv.FormatBool(*on)
-}
-
-// changeCluster returns a handler that authorizes, runs and logs a cluster operation. On success it responds with 204.
+// changeCluster returns a handler that authorizes and runs a cluster operation. On success it responds with 204.
 func (s *Server) changeCluster(do func(*http.Request, *ClusterRequest) error) func(http.ResponseWriter, *http.Request, Principal) error {
 	return func(w http.ResponseWriter, r *http.Request, p Principal) error {
 		if err := s.requireCluster(r.Context(), p, true); err != nil {
@@ -150,10 +140,7 @@ func (s *Server) changeCluster(do func(*http.Request, *ClusterRequest) error) fu
 		if err != nil {
 			return err
 		}
-		err = do(r, &req)
-		s.cfg.Log.Info("cluster change requested", "path", r.URL.Path, "method", r.Method, "from", req.From, "to", req.To,
-			"request", req.RequestID, "by", p.ID(), "error", err)
-		if err != nil {
+		if err := do(r, &req); err != nil {
 			return err
 		}
 		w.WriteHeader(http.StatusNoContent)
@@ -203,6 +190,7 @@ func authorizeCluster(ctx context.Context, p Principal, change bool) error {
 				"or in Kubernetes the verb " + verb + " on the FelixBroker",
 		}
 	}
+	auditOf(ctx).authorized = true
 	return nil
 }
 
@@ -214,12 +202,13 @@ func parseGroup(r *http.Request) (uint32, error) {
 	return uint32(n), nil
 }
 
-// parseSwitch returns the value of a boolean query parameter.
+// parseSwitch returns the value of a boolean query parameter. The audit line shows a switch that is on.
 func parseSwitch(r *http.Request, name string) (bool, error) {
 	switch text := r.URL.Query().Get(name); text {
 	case "", "false":
 		return false, nil
 	case "true":
+		auditOf(r.Context()).Settings.Add(name, true)
 		return true, nil
 	default:
 		return false, invalidRequest("%s %q: want true or false", name, text)

@@ -51,8 +51,7 @@ func (s *Server) endClusterSubscription(w http.ResponseWriter, r *http.Request, 
 	if err != nil {
 		return err
 	}
-	s.cfg.Log.Info("subscription ended", "broker", sub.Node, "subscription", id, "stream", sub.String(),
-		"remote", sub.Remote, "principal", sub.Principal, "by", p.ID())
+	auditOf(r.Context()).setSubscription(id, &sub)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

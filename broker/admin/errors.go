@@ -80,7 +80,10 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Code == e.Code && t.Message == ""
 }
 
-const reasonUnknownPath = "unknown_path"
+const (
+	reasonUnknownPath = "unknown_path"
+	reasonUndecided   = "undecided"
+)
 
 // IsUnknownPath reports whether err means that the broker lacks the requested route, as an earlier release may.
 func IsUnknownPath(err error) bool {
@@ -150,7 +153,7 @@ func toError(err error) *Error {
 		return &Error{
 			Status: http.StatusServiceUnavailable, Code: CodeInternal, Retry: RetryAfter,
 			Message: "the " + e.What + " could not be checked; the request was not applied",
-			Detail:  &Detail{Reason: "undecided", RetryAfterMS: uint64(e.RetryAfter.Milliseconds())},
+			Detail:  &Detail{Reason: reasonUndecided, RetryAfterMS: uint64(e.RetryAfter.Milliseconds())},
 		}
 	}
 	if e, ok := errors.AsType[*catalog.InvalidError](err); ok {

@@ -75,15 +75,14 @@ func (s *Server) finalize(w http.ResponseWriter, r *http.Request, p Principal) e
 	if err := s.requireUpgrades(r.Context(), p, true); err != nil {
 		return err
 	}
-	req, err := readClusterRequest(r)
-	if err != nil {
+	if _, err := readClusterRequest(r); err != nil {
 		return err
 	}
 	v, err := s.cfg.Upgrades.Finalize(r.Context())
-	s.cfg.Log.Info("finalization requested", "version", v.Finalized, "request", req.RequestID, "by", p.ID(), "error", err)
 	if err != nil {
 		return err
 	}
+	auditOf(r.Context()).Settings.Add("version", v.Finalized)
 	writeJSON(w, http.StatusOK, v)
 	return nil
 }

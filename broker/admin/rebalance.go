@@ -165,10 +165,7 @@ func (s *Server) pinShard(w http.ResponseWriter, r *http.Request, p Principal) e
 	if len(req.RequestID) > maxRequestIDBytes {
 		return invalidRequest("request_id is longer than %d bytes", maxRequestIDBytes)
 	}
-	err = s.cfg.Placement.PinShard(r.Context(), name, shard, req)
-	s.cfg.Log.Info("cluster change requested", "path", r.URL.Path, "method", r.Method, "to", req.To, "drop_records", req.DropRecords,
-		"request", req.RequestID, "by", p.ID(), "error", err)
-	if err != nil {
+	if err := s.cfg.Placement.PinShard(r.Context(), name, shard, req); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)

@@ -69,7 +69,8 @@ func (s *Server) apiRoutes(mux router) {
 	s.clusterRoutes(mux)
 }
 
-// byMethod dispatches by HTTP method. Unlike http.ServeMux, it reports an unsupported method as a JSON Error.
+// byMethod dispatches by HTTP method, and audits changes. Unlike http.ServeMux, it reports an unsupported method as a
+// JSON Error.
 func (s *Server) byMethod(handlers map[string]handler) http.Handler {
 	if get := handlers[http.MethodGet]; get != nil {
 		handlers[http.MethodHead] = get
@@ -83,7 +84,7 @@ func (s *Server) byMethod(handlers map[string]handler) http.Handler {
 			e.Status = http.StatusMethodNotAllowed
 			return e
 		}
-		return h(w, r)
+		return s.serveAudited(h, w, r)
 	})
 }
 
@@ -105,6 +106,7 @@ func (s *Server) wrap(h handler) http.Handler {
 }
 
 // readJSON decodes the body into v. It rejects unknown fields, because a setting would otherwise be ignored silently.
+// The fields appear in the audit line.
 func readJSON(r *http.Request, v any) error {
 	if ct := r.Header.Get("Content-Type"); ct != "" {
 		if kind, _, err := mime.ParseMediaType(ct); err != nil || kind != "application/json" {
@@ -122,6 +124,7 @@ func readJSON(r *http.Request, v any) error {
 		}
 	}
 	if err == nil {
+		auditOf(r.Context()).Settings.AddFields(v)
 		return nil
 	}
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {

@@ -57,7 +57,7 @@ type Config struct {
 	MaxConnections int
 	// ShutdownTimeout is how long a stopping server waits for requests before it aborts them. Defaults to 5 s.
 	ShutdownTimeout time.Duration
-	// Log receives a line for each change made through the API, and for internal errors. If nil, nothing is logged.
+	// Log receives an audit line for each management request, and internal errors. If nil, nothing is logged.
 	Log *slog.Logger
 }
 

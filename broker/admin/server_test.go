@@ -186,7 +186,7 @@ func TestChangesAreLogged(t *testing.T) {
 	}
 	h.server.Close()
 	got := out.String()
-	for _, part := range []string{"stream created", "stream changed", "subscription ended", "stream deleted", "by=t1/alice", "on fire"} {
+	for _, part := range []string{"stream.create", "stream.update", "subscription.end", "stream.delete", "subject=alice tenant=t1", "on fire"} {
 		if !strings.Contains(got, part) {
 			t.Errorf("%q is not in\n%s", part, got)
 		}

@@ -48,6 +48,8 @@ const (
 	shardsHeader = "Felix-Shards"
 	sealHeader   = "Felix-Sealed-Epoch"
 
+	boundsPattern = streamPattern + "/shards/{shard}/bounds"
+
 	maxPageBytes = 8 << 20
 	maxLogWait   = 10 * time.Second
 	// maxLogWaiters limits the requests that wait for records or for a transfer slot.
@@ -149,7 +151,7 @@ func (s *Server) boundsRoutes(mux router, slots *transferSlots) {
 			return err
 		}, actions...))
 	}
-	mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}/shards/{shard}/bounds", s.byMethod(map[string]handler{
+	mux.Handle(boundsPattern, s.byMethod(map[string]handler{
 		http.MethodGet: route(func(r *http.Request, shard ShardRef) (LogBounds, error) {
 			return slots.logs.ReadBounds(r.Context(), shard)
 		}, auth.StreamSubscribe),

@@ -10,11 +10,10 @@ import (
 )
 
 func (s *Server) standbyRoutes(mux router) {
-	const pattern = standbysPath + "/{tenant}/{namespace}/{stream}"
 	mux.Handle(standbysPath, s.byMethod(map[string]handler{http.MethodPost: s.authenticated(s.createStandby)}))
-	mux.Handle(pattern, s.byMethod(map[string]handler{http.MethodPatch: roleRoute(s, "standby updated", Standbys.UpdateStandby)}))
-	mux.Handle(pattern+"/demote", s.byMethod(map[string]handler{http.MethodPost: roleRoute(s, "stream demoted", Standbys.DemoteStream)}))
-	mux.Handle(pattern+"/promote", s.byMethod(map[string]handler{http.MethodPost: roleRoute(s, "stream promoted", Standbys.PromoteStream)}))
+	mux.Handle(standbyPattern, s.byMethod(map[string]handler{http.MethodPatch: roleRoute(s, Standbys.UpdateStandby)}))
+	mux.Handle(standbyPattern+"/demote", s.byMethod(map[string]handler{http.MethodPost: roleRoute(s, Standbys.DemoteStream)}))
+	mux.Handle(standbyPattern+"/promote", s.byMethod(map[string]handler{http.MethodPost: roleRoute(s, Standbys.PromoteStream)}))
 }
 
 // roleRequest is the body of a request that changes an existing stream's part in a mirror.
@@ -55,7 +54,7 @@ func (s *Server) standbys() (Standbys, error) {
 	return standbys, nil
 }
 
-func roleRoute[Q roleRequest, R any](s *Server, event string, serve func(Standbys, context.Context, Name, Q) (R, error)) handler {
+func roleRoute[Q roleRequest, R any](s *Server, serve func(Standbys, context.Context, Name, Q) (R, error)) handler {
 	return s.authenticated(func(w http.ResponseWriter, r *http.Request, p Principal) error {
 		standbys, err := s.standbys()
 		if err != nil {
@@ -79,7 +78,6 @@ func roleRoute[Q roleRequest, R any](s *Server, event string, serve func(Standby
 		if err != nil {
 			return err
 		}
-		s.cfg.Log.Info(event, "stream", name.String(), "by", p.ID())
 		writeJSON(w, http.StatusOK, result)
 		return nil
 	})
@@ -94,6 +92,7 @@ func (s *Server) createStandby(w http.ResponseWriter, r *http.Request, p Princip
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
+	auditOf(r.Context()).Object = req.Spec.String()
 	if err := req.Spec.CatalogName().ValidateEntry(); err != nil {
 		return invalidRequest("%v", err)
 	}
@@ -104,7 +103,6 @@ func (s *Server) createStandby(w http.ResponseWriter, r *http.Request, p Princip
 	if err != nil {
 		return err
 	}
-	s.cfg.Log.Info("standby created", "stream", req.Spec.String(), "source", req.Source, "by", p.ID())
 	writeJSON(w, http.StatusOK, st)
 	return nil
 }

@@ -73,7 +73,10 @@ func (s *Server) createEntry(w http.ResponseWriter, r *http.Request, p Principal
 	if req.Spec.Namespace == "" {
 		req.Spec.Namespace = namespaceDefault // set the default first, so that permissions are checked on the final name
 	}
-	name := req.Spec.Name
+	name, line := req.Spec.Name, auditOf(r.Context())
+	if line.Object = name.String(); name.IsCache() {
+		line.Object = name.CacheName().String()
+	}
 	if err := name.CatalogName().ValidateEntry(); err != nil {
 		return invalidRequest("%v", err)
 	}
@@ -95,10 +98,11 @@ func (s *Server) createEntry(w http.ResponseWriter, r *http.Request, p Principal
 	if err != nil {
 		return err
 	}
+	line.Settings.Add("created", created)
+	line.Settings.Add("incarnation", st.Incarnation)
 	status := http.StatusOK
 	if created {
 		status = http.StatusCreated
-		s.cfg.Log.Info("stream created", "stream", name.String(), "incarnation", st.Incarnation, "by", p.ID())
 	}
 	location := streamPath(name)
 	if name.IsCache() {
@@ -207,7 +211,6 @@ func (s *Server) updateStream(w http.ResponseWriter, r *http.Request, p Principa
 		return err
 	}
 	st.Warnings = append(discardWarnings(&before, &st), growthWarnings(&before, &st)...)
-	s.cfg.Log.Info("stream changed", "stream", name.String(), "by", p.ID())
 	writeEntry(w, http.StatusOK, st)
 	return nil
 }
@@ -229,7 +232,6 @@ func (s *Server) deleteStream(w http.ResponseWriter, r *http.Request, p Principa
 	if err := s.cfg.Streams.DeleteStreamIf(r.Context(), name, req.If); err != nil {
 		return err
 	}
-	s.cfg.Log.Info("stream deleted", "stream", name.String(), "by", p.ID())
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

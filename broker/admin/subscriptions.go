@@ -124,11 +124,10 @@ func (s *Server) endSubscription(w http.ResponseWriter, r *http.Request, p Princ
 	if !granted {
 		return noSubscription(id) // same error as for a missing subscription, to hide whether it exists
 	}
+	auditOf(r.Context()).setSubscription(id, &sub)
 	if err := s.cfg.Subscriptions.EndSubscription(r.Context(), id); err != nil {
 		return err
 	}
-	s.cfg.Log.Info("subscription ended", "subscription", id, "stream", sub.String(),
-		"remote", sub.Remote, "principal", sub.Principal, "by", p.ID())
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -56,6 +56,7 @@ func (s *Server) serveConn(link transport.Conn, peer string) {
 		c.close(closeShutdown, transport.ShutdownReason)
 		return
 	}
+	conn.ProtocolName = "native"
 	if peer != "" {
 		conn.TrustPeer(peer)
 	}

@@ -72,16 +72,25 @@ func (s *Session) NewCall(h *Handler, m wire.ShardRequest, size uint32) *Call {
 // blocking. If it returns neither a response nor an error, it has acquired the budgets and the call must be served. The
 // pending parameter lists the batches that the call may join, and may be nil. If Admit blocks, it first starts them.
 func (c *Call) Admit(pending *Batches) (wire.Message, error) {
-	s, h := c.session, c.handler
-	if e := s.requireCredentials(); e != nil {
+	if e := c.session.requireCredentials(); e != nil {
 		return nil, e
 	}
 	if c.svc.Draining() {
 		return nil, DrainingError()
 	}
 	if e := c.authorize(); e != nil {
+		c.auditRejection(e)
 		return nil, e
 	}
+	response, err := c.admitAuthorized(pending)
+	if response != nil || err != nil {
+		c.audit(response, err)
+	}
+	return response, err
+}
+
+func (c *Call) admitAuthorized(pending *Batches) (wire.Message, error) {
+	s, h := c.session, c.handler
 	if h.validate != nil {
 		if err := h.validate(c.request); err != nil {
 			return nil, err
@@ -113,6 +122,7 @@ func (c *Call) Run(ctx context.Context) (wire.Message, error) {
 		defer context.AfterFunc(c.svc.polls, cancel)()
 	}
 	response, err := c.route(ctx)
+	c.audit(response, err)
 	if err == nil && c.handler.filter != nil {
 		if err := c.handler.filter(ctx, c, response); err != nil {
 			return nil, err

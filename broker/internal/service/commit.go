@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 
 	"felix.dev/felix/broker/auth"
@@ -173,10 +172,6 @@ func serveTrim(ctx context.Context, c *Call, m *wire.TrimBefore) (wire.Message, 
 	trimmed, err := c.Shard.Trim(ctx, stream.Trim{Before: m.Before, Expected: m.ExpectedOffset, Unconditional: m.Unconditional, Headers: m.Headers})
 	if err != nil {
 		return conditionalFailure(m.RequestID, err)
-	}
-	if trimmed.Offset != nil {
-		c.svc.Log.Info("shard trimmed", slog.String("stream", c.Stream.Name.String()), slog.Uint64("shard", uint64(c.Index)),
-			slog.Uint64("oldest", trimmed.Oldest), slog.String("principal", principalLabel(m.TenantID, c.subject)))
 	}
 	return &wire.TrimOK{RequestID: m.RequestID, Offset: trimmed.Offset, Oldest: trimmed.Oldest}, nil
 }

@@ -22,6 +22,8 @@ type Transport interface {
 type Conn struct {
 	Transport Transport
 	Remote    string
+	// ProtocolName appears in audit lines. A protocol with management requests sets it before the first session.
+	ProtocolName string
 
 	svc   *Service
 	ctx   context.Context

@@ -14,6 +14,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/internal/base/audit"
 	"felix.dev/felix/internal/base/heap"
 	"felix.dev/felix/internal/text/parse"
 	"felix.dev/felix/internal/text/term"
@@ -185,9 +186,9 @@ func (a *app) logger(o *serveOptions) *slog.Logger {
 	_ = level.UnmarshalText([]byte(o.logLevel.value)) // cannot fail: the flag accepts only valid levels
 	options := &slog.HandlerOptions{Level: level}
 	if o.logFormat.value == "text" || o.logFormat.value == "auto" && term.IsTerminal(a.env.Stderr) {
-		return slog.New(slog.NewTextHandler(a.env.Stderr, options))
+		return slog.New(audit.AtEveryLevel(slog.NewTextHandler(a.env.Stderr, options)))
 	}
-	return slog.New(slog.NewJSONHandler(a.env.Stderr, options))
+	return slog.New(audit.AtEveryLevel(slog.NewJSONHandler(a.env.Stderr, options)))
 }
 
 func (a *app) serve(ctx context.Context, cfg broker.Config) error {

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"felix.dev/felix/internal/base/audit"
 )
 
 const (
@@ -43,7 +45,7 @@ func newHandler(h slog.Handler) handler {
 
 // Handle implements slog.Handler.
 func (l handler) Handle(ctx context.Context, r slog.Record) error {
-	if r.Level < slog.LevelInfo {
+	if r.Level < slog.LevelInfo || audit.Marked(ctx) {
 		return l.Handler.Handle(ctx, r)
 	}
 	attrs, ok := l.allow(r.Message)

@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/topicconfig"
+	"felix.dev/felix/internal/base/audit"
 )
 
 var (
@@ -119,22 +120,25 @@ func (c *conn) alterTopic(ctx context.Context, kind kmsg.ConfigResourceType, top
 	if kind != kmsg.ConfigResourceTypeTopic {
 		return errorf(kerr.InvalidRequest, "only the settings of topics can be changed")
 	}
-	e, only, err := c.changeable(ctx, topic)
-	if err != nil {
-		return err
-	}
-	settings, err := resolve(&e.Spec)
-	if err != nil {
-		return err
-	}
-	after, err := c.configured(&e.Spec, settings, true)
-	if err == nil {
-		err = c.checkLimitsApply(after.Retention, settings)
-	}
-	if err != nil || after == e.Spec {
-		return err
-	}
-	return c.updateTopic(ctx, e, changeBetween(&e.Spec, &after, only), validateOnly)
+	return c.changeTopic("stream.update", topic, validateOnly, func(name catalog.Name, changed *audit.Settings) error {
+		e, only, err := c.changeable(ctx, name)
+		if err != nil {
+			return err
+		}
+		settings, err := resolve(&e.Spec)
+		if err != nil {
+			return err
+		}
+		after, err := c.configured(&e.Spec, settings, true)
+		if err == nil {
+			err = c.checkLimitsApply(after.Retention, settings)
+		}
+		if err != nil || after == e.Spec {
+			return err
+		}
+		c.addChangedConfigs(changed, &e.Spec, &after)
+		return c.updateTopic(ctx, e, changeBetween(&e.Spec, &after, only), validateOnly)
+	})
 }
 
 // changeBetween returns the update for the topic settings that differ.

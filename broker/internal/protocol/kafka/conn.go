@@ -126,6 +126,7 @@ func (c *conn) IsCancellation(error) bool { return false }
 func (c *conn) serve() {
 	defer c.client.Close()
 	defer c.abort()
+	c.client.ProtocolName = "kafka"
 	c.session = c.client.NewSession()
 	c.session.ProtocolChecksCredentials, c.session.Interrupt = true, c.abort
 	c.session.ProtocolNamesMemberStreams = true

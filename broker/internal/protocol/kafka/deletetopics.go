@@ -2,8 +2,12 @@ package kafka
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/base/audit"
 )
 
 // maxDeletedTopics limits deletedTopics to about 5 KiB.
@@ -37,12 +41,15 @@ func (c *conn) deleteTopics(req *kmsg.DeleteTopicsRequest) kmsg.Response {
 	defer cancel()
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	for _, topic := range req.TopicNames {
-		e, only, err := c.changeable(ctx, topic)
-		if err == nil {
-			if err = c.topicsToChange().Delete(ctx, e.Spec.Name, only); err == nil {
-				c.logChange("stream deleted", e.Spec.Name)
-				c.deleted.add(e.Spec.Name.Stream)
+		err := c.changeTopic("stream.delete", topic, false, func(name catalog.Name, _ *audit.Settings) error {
+			_, only, err := c.changeable(ctx, name)
+			if err != nil {
+				return err
 			}
+			return c.topicsToChange().Delete(ctx, name, only)
+		})
+		if err == nil {
+			c.deleted.add(strings.Clone(topic))
 		}
 		t := kmsg.DeleteTopicsResponseTopic{Topic: &topic}
 		t.ErrorCode, t.ErrorMessage = adminResult(err)

@@ -249,7 +249,17 @@ func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {
 	case len(info.Members) > 0 && info.ProtocolType != consumerProtocol:
 		resp.ErrorCode = kerr.NonEmptyGroup.Code
 	}
+	auditUnsent := func(topic string, partition int32, code int16) {
+		c.auditUnsent(topic, partition, code, func(ref wire.StreamRef, shard uint32) wire.ShardRequest {
+			return &wire.KafkaOffsetDelete{GroupRef: wire.GroupRef{StreamRef: ref, Shard: shard, Group: req.Group}}
+		})
+	}
 	if resp.ErrorCode != 0 {
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				auditUnsent(t.Topic, p.Partition, resp.ErrorCode)
+			}
+		}
 		return resp
 	}
 	calls := c.newOffsetCalls(req.Group)
@@ -261,6 +271,7 @@ func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {
 			out := &partitions[i]
 			if out.Partition = p.Partition; subscribed {
 				out.ErrorCode = c.subscribedCode(t.Topic, p.Partition)
+				auditUnsent(t.Topic, p.Partition, out.ErrorCode)
 				continue
 			}
 			calls.start(t.Topic, p.Partition, func(ref wire.GroupRef) wire.ShardRequest { return &wire.KafkaOffsetDelete{GroupRef: ref} },

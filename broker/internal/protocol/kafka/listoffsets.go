@@ -96,24 +96,14 @@ func (c *conn) deleteRecords(req *kmsg.DeleteRecordsRequest) kmsg.Response {
 
 // trim deletes the records below an offset, or all records if it is -1. It returns the new oldest offset.
 func (c *conn) trim(ctx context.Context, topic string, partition int32, before int64) (int64, error) {
-	st, err := c.findPartition(topic, partition)
+	m, err := c.trimRequest(ctx, topic, partition, before)
 	if err != nil {
+		c.auditUnsent(topic, partition, topicError(err, kerr.NotLeaderForPartition).code.Code, func(ref wire.StreamRef, shard uint32) wire.ShardRequest {
+			return &wire.TrimBefore{StreamRef: ref, Shard: shard, Before: uint64(max(before, 0))}
+		})
 		return -1, err
 	}
-	name := st.Name
-	if before == -1 {
-		b, _, err := c.session.CheckLeaderOffset(ctx, name, uint32(partition), math.MaxUint64) // makes the leader confirm its mark
-		if err != nil {
-			return -1, err
-		}
-		before = int64(b.End)
-	}
-	if before < 0 {
-		return -1, errOutOfRange
-	}
-	done, err := callLeader[*wire.TrimOK](ctx, c, &wire.TrimBefore{
-		StreamRef: name.Ref(), Shard: uint32(partition), Before: uint64(before), Unconditional: true, ObeyPolicy: true,
-	})
+	done, err := callLeader[*wire.TrimOK](ctx, c, m)
 	if err == nil {
 		return int64(done.Oldest), nil
 	}
@@ -124,4 +114,22 @@ func (c *conn) trim(ctx context.Context, topic string, partition int32, before i
 		return -1, errorf(kerr.PolicyViolation, "%s", e.Message)
 	}
 	return -1, err
+}
+
+func (c *conn) trimRequest(ctx context.Context, topic string, partition int32, before int64) (*wire.TrimBefore, error) {
+	st, err := c.findPartition(topic, partition)
+	if err != nil {
+		return nil, err
+	}
+	if before == -1 {
+		b, _, err := c.session.CheckLeaderOffset(ctx, st.Name, uint32(partition), math.MaxUint64) // makes the leader confirm its mark
+		if err != nil {
+			return nil, err
+		}
+		before = int64(b.End)
+	}
+	if before < 0 {
+		return nil, errOutOfRange
+	}
+	return &wire.TrimBefore{StreamRef: st.Name.Ref(), Shard: uint32(partition), Before: uint64(before), Unconditional: true, ObeyPolicy: true}, nil
 }

@@ -15,6 +15,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/audit"
 )
 
 var (
@@ -85,24 +86,15 @@ func (c *conn) catalogEntry(ctx context.Context, name catalog.Name) (*catalog.En
 	return e, err
 }
 
-// changeable returns the entry of a topic that the session may change, and the condition under which that holds.
-func (c *conn) changeable(ctx context.Context, topic string) (e *catalog.Entry, only catalog.Condition, err error) {
-	name, err := c.manageable(topic)
-	if err == nil {
-		e, err = c.catalogEntry(ctx, name)
-	}
-	if err != nil {
+// changeable returns the entry of a topic that Kafka clients may change, and the condition under which that holds.
+func (c *conn) changeable(ctx context.Context, name catalog.Name) (e *catalog.Entry, only catalog.Condition, err error) {
+	if e, err = c.catalogEntry(ctx, name); err != nil {
 		return nil, only, err
 	}
 	if o := e.Owner; o != (catalog.Owner{}) {
 		return nil, only, errorf(kerr.PolicyViolation, "FelixStream %s/%s manages stream %s; change that object instead", o.Namespace, o.Name, name)
 	}
 	return e, catalog.Condition{Incarnation: e.Incarnation, Owner: &catalog.Owner{}}, nil
-}
-
-func (c *conn) logChange(message string, name catalog.Name) {
-	p := c.session.Principal()
-	c.svc.Log.Info(message, slog.String("stream", name.String()), slog.String("by", p.Tenant+"/"+p.Subject), slog.String("protocol", "kafka"))
 }
 
 // defaultSpec returns the settings of a topic that specifies none, except its routing. In a cluster, topics are replicated.
@@ -135,10 +127,14 @@ func (c *conn) autoCreate(ctx context.Context, topic string) (*stream.Stream, er
 	spec := c.defaultSpec(name)
 	spec.Routing = c.defaultRouting(name)
 	_, created, err := c.topicsToChange().Create(ctx, spec)
-	if created {
-		c.logChange("stream created", name)
-	} else if err != nil && !errors.Is(err, catalog.ErrExists) {
+	failed := err != nil && !errors.Is(err, catalog.ErrExists)
+	if failed {
 		c.svc.Log.Warn("failed to create a topic automatically", slog.String("stream", name.String()), slog.Any("error", err))
+	}
+	if created || failed { // otherwise another client has created the topic
+		line := &audit.Entry{Action: "stream.create"}
+		line.Settings.Add("automatic", true)
+		c.auditTopic(line, topic, err)
 	}
 	return c.findTopic(topic)
 }
@@ -157,7 +153,9 @@ func (c *conn) createTopics(req *kmsg.CreateTopicsRequest) kmsg.Response {
 		if t.Topic = req.Topics[i].Topic; mentions[t.Topic] > 1 {
 			t.ErrorCode, t.ErrorMessage = adminResult(errorf(kerr.InvalidRequest, "the request names the topic more than once"))
 		} else {
-			t.ErrorCode, t.ErrorMessage = adminResult(c.createTopic(ctx, &req.Topics[i], req.ValidateOnly, &t))
+			t.ErrorCode, t.ErrorMessage = adminResult(c.changeTopic("stream.create", t.Topic, req.ValidateOnly, func(name catalog.Name, changed *audit.Settings) error {
+				return c.createTopic(ctx, name, &req.Topics[i], req.ValidateOnly, &t, changed)
+			}))
 		}
 		if err := resp.add(&kmsg.CreateTopicsResponse{Topics: []kmsg.CreateTopicsResponseTopic{t}}); err != nil {
 			return c.fail(err)
@@ -198,11 +196,9 @@ func (c *conn) requestedSpec(name catalog.Name, t *kmsg.CreateTopicsRequestTopic
 	return spec, nil
 }
 
-func (c *conn) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic, validateOnly bool, result *kmsg.CreateTopicsResponseTopic) error {
-	name, err := c.manageable(t.Topic)
-	if err != nil {
-		return err
-	}
+func (c *conn) createTopic(ctx context.Context, name catalog.Name, t *kmsg.CreateTopicsRequestTopic, validateOnly bool,
+	result *kmsg.CreateTopicsResponseTopic, changed *audit.Settings,
+) error {
 	exists := errorf(kerr.TopicAlreadyExists, "Topic '%s' already exists.", t.Topic) // Kafka's wording, which some tools match
 	switch e, err := c.currentEntry(ctx, name); {
 	case err != nil:
@@ -218,13 +214,15 @@ func (c *conn) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 		return err
 	}
 	if !validateOnly {
+		changed.Add("shards", spec.Shards)
+		c.addChangedConfigs(changed, new(c.defaultSpec(name)), &spec)
 		e, created, err := c.topicsToChange().Create(ctx, spec)
 		if err != nil {
 			return err
 		} else if !created {
 			return exists
 		}
-		c.logChange("stream created", name)
+		changed.Add("incarnation", e.Incarnation)
 		result.TopicID = topicID(t.Topic, e.Incarnation)
 	}
 	result.NumPartitions, result.ReplicationFactor = int32(spec.Shards), int16(c.replicationFactor(&spec))
@@ -240,14 +238,17 @@ func (c *conn) createPartitions(req *kmsg.CreatePartitionsRequest) kmsg.Response
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	for i := range req.Topics {
 		t := kmsg.CreatePartitionsResponseTopic{Topic: req.Topics[i].Topic}
-		t.ErrorCode, t.ErrorMessage = adminResult(c.addPartitions(ctx, &req.Topics[i], req.ValidateOnly))
+		t.ErrorCode, t.ErrorMessage = adminResult(c.changeTopic("stream.update", t.Topic, req.ValidateOnly, func(name catalog.Name, changed *audit.Settings) error {
+			changed.Add("shards", req.Topics[i].Count)
+			return c.addPartitions(ctx, name, &req.Topics[i], req.ValidateOnly)
+		}))
 		resp.Topics = append(resp.Topics, t)
 	}
 	return resp
 }
 
-func (c *conn) addPartitions(ctx context.Context, t *kmsg.CreatePartitionsRequestTopic, validateOnly bool) error {
-	e, only, err := c.changeable(ctx, t.Topic)
+func (c *conn) addPartitions(ctx context.Context, name catalog.Name, t *kmsg.CreatePartitionsRequestTopic, validateOnly bool) error {
+	e, only, err := c.changeable(ctx, name)
 	switch {
 	case err != nil:
 		return err
@@ -270,7 +271,6 @@ func (c *conn) updateTopic(ctx context.Context, e *catalog.Entry, change catalog
 	}
 	err := c.topicsToChange().Update(ctx, e.Spec.Name, change)
 	if err == nil {
-		c.logChange("stream changed", e.Spec.Name)
 		return nil
 	}
 	return updateError(ctx, c.srv.cfg.Topics, e.Spec.Name, change.Shards, err)
