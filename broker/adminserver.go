@@ -38,7 +38,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 		return nil
 	}
 	verifier, err := auth.NewVerifier(auth.Config{
-		Keys: b.keys, Audiences: []string{auth.AudienceBroker, auth.AudienceControlPlane},
+		Keys: b.keys, Audiences: []string{auth.AudienceBroker, auth.AudienceControlPlane}, WatchRevocation: b.watchRevocation,
 	})
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	}
 	cfg.Console, cfg.Records = http.HandlerFunc(console.Serve), b.serveAdminRecords
 	if b.cfg.Relay == nil {
-		cfg.ConsumerGroups = api
+		cfg.ConsumerGroups, cfg.Revocations = api, b.revocations
 		cfg.GroupManager = adminapi.Groups{Streams: api, Send: b.groupRequest}
 		cfg.Backups = adminapi.BudgetedBackups{Backups: adminapi.Backups{Streams: api}, StateMemory: b.env.StateMemory}
 	}

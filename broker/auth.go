@@ -129,7 +129,7 @@ func (b *Broker) tokenVerifier(v *auth.Verifier) auth.TokenVerifier {
 	if b.oidc != nil {
 		all = b.oidc.Before(all)
 	}
-	return all
+	return unrevokedTokens{all}
 }
 
 // streamObject returns the FelixStream that owns a stream. Kubernetes permissions are checked against that object. If
@@ -214,11 +214,11 @@ func (b *Broker) openAuth(context.Context) error {
 		}
 	}
 	var err error
-	if b.verifier, err = auth.NewVerifier(auth.Config{Keys: b.keys}); err != nil {
+	if b.verifier, err = auth.NewVerifier(auth.Config{Keys: b.keys, WatchRevocation: b.watchRevocation}); err != nil {
 		return err
 	}
 	if issuers := b.cfg.Auth.OIDC; len(issuers) > 0 {
-		b.oidc = oidc.New(oidc.Config{Issuers: issuers, Now: b.tokenClock(), Log: b.log})
+		b.oidc = oidc.New(oidc.Config{Issuers: issuers, Now: b.tokenClock(), WatchRevocation: b.watchRevocation, Log: b.log})
 	}
 	return b.openKubernetes()
 }

@@ -56,6 +56,8 @@ type Broker struct {
 	env        *backend.Env
 	streams    *registry.Registry
 	api        adminapi.Streams
+	// revocations is nil on a relay.
+	revocations *adminapi.Revocations
 	// groupServer is server, for the admin API, which starts first.
 	groupServer atomic.Pointer[server.Server]
 	wal         *wal.Log // nil without a data directory, and on a relay

@@ -38,6 +38,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/rules/revocation"
 )
 
 var errQuarantine = errors.New("at its next start this broker quarantines its old data and joins as a new instance")
@@ -141,6 +142,8 @@ func (m *member) open(ctx context.Context) error {
 		SpreadThreshold: b.cfg.Tuning.SpreadThreshold,
 	})
 	m.serveKafkaAddress()
+	b.openRevocations(store)
+	b.revocations.Register()
 	adminapi.ClusterSubscriptions{Streams: b.api}.Register()
 	return nil
 }
@@ -356,6 +359,11 @@ func (m *member) kafkaCoordinator() (*stream.Elsewhere, uint64) {
 }
 
 func (m *member) clusterAPI() admin.Cluster { return adminapi.Cluster{Cluster: m.cluster} }
+
+// RevocationList implements revocation.Lists.
+func (m *member) RevocationList(tenant string) *revocation.List {
+	return m.cluster.State().Revocations(tenant)
+}
 
 func (m *member) checks() []admin.Check { return []admin.Check{m.clusterCheck()} }
 

@@ -22,10 +22,13 @@ import (
 	"felix.dev/felix/broker/internal/state/kafkagroups"
 	"felix.dev/felix/broker/server"
 	"felix.dev/felix/internal/format/inventory"
+	"felix.dev/felix/internal/rules/revocation"
 )
 
 // mode is the wiring that differs between a standalone broker, a cluster member and a relay.
 type mode interface {
+	revocation.Lists
+
 	// open creates the metadata store, the backends and the registry.
 	open(ctx context.Context) error
 	// start runs once the admin API is up. It returns when the broker can serve clients.
@@ -124,7 +127,13 @@ func (s *standalone) open(ctx context.Context) error {
 	b.upgrades = adminapi.Standalone{Store: store, Capabilities: b.capabilities}
 	owned := local.New(local.Config{Env: b.env, Journals: b.journals, ReserveOffsets: store.ReserveOffsets, Standalone: store.State()})
 	b.openRegistry(registry.Config{Store: store, Backends: b.backends(owned)})
+	b.openRevocations(store)
 	return b.streams.Start(ctx)
+}
+
+// RevocationList implements revocation.Lists.
+func (s *standalone) RevocationList(tenant string) *revocation.List {
+	return s.store.State().Revocations(tenant)
 }
 
 func (s *standalone) configureServer(cfg *server.Config) {

@@ -16,6 +16,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/rules/revocation"
 )
 
 // relayMode is the mode of a broker that serves the streams of an upstream.
@@ -68,6 +69,9 @@ func (r *relayMode) clusterAPI() admin.Cluster {
 	cfg := &r.b.cfg
 	return adminapi.Relay{Node: cfg.NodeID, Client: cfg.Advertise, Version: cfg.Version, Info: r.b.nodeInfo, Upstream: r.upstream.Check}
 }
+
+// RevocationList implements revocation.Lists.
+func (*relayMode) RevocationList(string) *revocation.List { return nil }
 
 func (r *relayMode) checks() []admin.Check { return []admin.Check{r.upstream.Check()} }
 

@@ -20,8 +20,8 @@ const (
 	sizeCheckSubject      = "the size limits of streams"
 )
 
-// startUpkeep starts the goroutines that complete additions of shards, compact and index logs, and keep streams with a
-// raised shard limit within their size limits.
+// startUpkeep starts the goroutines that complete additions of shards, compact and index logs, end expired revocations,
+// and keep streams with a raised shard limit within their size limits.
 func (b *Broker) startUpkeep(ctx context.Context) error {
 	if b.relay != nil {
 		return nil
@@ -39,7 +39,10 @@ func (b *Broker) startUpkeep(ctx context.Context) error {
 		b.log.Warn("failed to complete an addition of shards or a change of role", slog.String("stream", name.String()), slog.Any("error", err))
 	}}
 	every(additionCheckInterval, func() { additions.Check(ctx, b.leadsMetadata()) })
-	every(sizeCheckInterval, func() { b.checkSizes(ctx) })
+	every(sizeCheckInterval, func() {
+		b.expireRevocations(ctx)
+		b.checkSizes(ctx)
+	})
 	tasks.Go(func() {
 		cleaner.Run(ctx, cleaner.Config{Env: b.env, Streams: b.streams, Interval: b.cfg.Tuning.CompactionInterval, MapBytes: b.cfg.Tuning.CompactionMapBytes})
 	})

@@ -111,7 +111,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 			}
 		}
 		refused, ok := errors.AsType[*Error](err)
-		if !ok || refused.Code != wire.CodeUnauthenticated || !c.tokens.Reject(token) || !canRetry {
+		if !ok || refused.Code != wire.CodeUnauthenticated && refused.Code != wire.CodeRevoked || !c.tokens.Reject(token) || !canRetry {
 			return err
 		}
 	}

@@ -157,11 +157,11 @@ func isDraining(err error) bool {
 	return ok && e.Code == wire.CodeDraining
 }
 
-// asCredentialsEnded returns err as an *Error if the broker ended a transport stream because the token expired or its
-// signing key was removed, and otherwise nil. The broker discarded that stream's unacknowledged publishes.
+// asCredentialsEnded returns err as an *Error if the broker ended a transport stream because the token expired, was
+// revoked or lost its signing key, and otherwise nil. The broker discarded that stream's unacknowledged publishes.
 func asCredentialsEnded(err error) *Error {
 	e, ok := errors.AsType[*Error](err)
-	if ok && e.Code == wire.CodeUnauthenticated && (e.Reason == wire.ReasonTokenExpired || e.Reason == wire.ReasonKeyRemoved) {
+	if ok && (e.Code == wire.CodeRevoked || e.Code == wire.CodeUnauthenticated && (e.Reason == wire.ReasonTokenExpired || e.Reason == wire.ReasonKeyRemoved)) {
 		return e
 	}
 	return nil

@@ -33,6 +33,10 @@ var auditActions = map[string]string{
 	"DELETE /v1/subscriptions/{id}":                        "subscription.end",
 	"DELETE /v1/cluster/brokers/{node}/subscriptions/{id}": "subscription.end",
 
+	"POST " + revocationsPath:            "token.revoke",
+	"DELETE " + revocationsPath:          "token.lift",
+	"POST " + revocationsPath + "/merge": "token.merge_revocations",
+
 	"POST /v1/restores": "restore.begin",
 	"POST /v1/restores/{tenant}/{namespace}/{stream}/finish": "restore.finish",
 

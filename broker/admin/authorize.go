@@ -95,9 +95,14 @@ func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Pri
 			return next(w, r, p)
 		}
 		token, ok := bearerToken(r)
-		switch mirror := hasCertificate(r, mirrorURI); {
-		case hasCertificate(r, OperatorURI):
+		if hasCertificate(r, OperatorURI) {
 			return serve(certificatePrincipal(OperatorURI))
+		}
+		switch mirror, starting := hasCertificate(r, mirrorURI), s.requireCompleteRevocations(r); {
+		case starting != nil:
+			return starting
+		case mirror && s.mirrorRevoked(r):
+			return rejected(auth.ReasonRevoked, "certificate")
 		case mirror && isMirrorRequest(r):
 			return serve(certificatePrincipal(mirrorURI))
 		case mirror && !ok:
@@ -108,7 +113,7 @@ func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Pri
 		p, err := s.cfg.Authorizer.Authorize(r.Context(), token)
 		if err != nil {
 			if refused, ok := errors.AsType[*auth.Error](err); ok {
-				return unauthenticated("token rejected: " + string(refused.Reason))
+				return rejected(refused.Reason, "token")
 			}
 			return err
 		}
@@ -129,6 +134,15 @@ func bearerToken(r *http.Request) (string, bool) {
 
 func unauthenticated(message string) *Error {
 	return &Error{Status: http.StatusUnauthorized, Code: CodeUnauthenticated, Message: message, Retry: RetryFatal}
+}
+
+// rejected returns the error for an invalid token or certificate.
+func rejected(reason auth.Reason, credential string) *Error {
+	e := unauthenticated(credential + " rejected: " + string(reason))
+	if reason == auth.ReasonRevoked {
+		e.Detail = &Detail{Reason: string(reason)}
+	}
+	return e
 }
 
 // viewActions are the actions that each allow viewing a stream's settings. StreamSubscribe is listed because a

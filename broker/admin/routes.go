@@ -66,6 +66,7 @@ func (s *Server) apiRoutes(mux router) {
 	s.groupRoutes(mux)
 	s.cacheRoutes(mux)
 	s.standbyRoutes(mux)
+	s.revocationRoutes(mux)
 	s.clusterRoutes(mux)
 }
 

@@ -23,13 +23,15 @@ const (
 	ReasonTenant        Reason = "tenant"
 	// ReasonReview means that the Kubernetes API server did not authenticate the token.
 	ReasonReview Reason = "review"
+	// ReasonRevoked means that the token was issued before the cutoff of its subject's revocation.
+	ReasonRevoked Reason = "revoked"
 )
 
 // Reasons lists every Reason.
 func Reasons() []Reason {
 	return []Reason{
 		ReasonMissing, ReasonMalformed, ReasonAlgorithm, ReasonUnknownTenant, ReasonSignature,
-		ReasonExpired, ReasonNotYetValid, ReasonIssuer, ReasonAudience, ReasonSubject, ReasonTenant, ReasonReview,
+		ReasonExpired, ReasonNotYetValid, ReasonIssuer, ReasonAudience, ReasonSubject, ReasonTenant, ReasonReview, ReasonRevoked,
 	}
 }
 

@@ -32,6 +32,9 @@ type Config struct {
 	RefusedFor time.Duration
 	// Now is the clock. Defaults to time.Now.
 	Now func() time.Time
+	// WatchRevocation, if set, returns the Lifetime.Revoked of a verified token. The issue time is zero if the token has
+	// none. The caller of Verify must check Principal.Ended for a revocation.
+	WatchRevocation func(p *Principal, issued time.Time) func() bool
 }
 
 // Validate returns all configuration errors.
@@ -212,7 +215,11 @@ func (v *Verifier) verifyUncached(tenant, token string, set *KeySet) verifyResul
 	exp := c.ExpiresAt.Time
 	p := &Principal{Subject: c.Subject, Tenant: c.Tenant, Expires: exp, grants: compileGrants(c.Permissions)}
 	signer := set.findSigner(parsed)
-	p = p.WithLifetime(Lifetime{Until: exp.Add(v.cfg.Skew), Now: v.cfg.Now, KeyTrusted: func() bool {
+	var revoked func() bool
+	if watch := v.cfg.WatchRevocation; watch != nil {
+		revoked = watch(p, cmp.Or(c.IssuedAt, &jwt.NumericDate{}).Time)
+	}
+	p = p.WithLifetime(Lifetime{Until: exp.Add(v.cfg.Skew), Now: v.cfg.Now, Revoked: revoked, KeyTrusted: func() bool {
 		current, err := v.cfg.Keys.KeySet(tenant)
 		return err == nil && (current == set || current.contains(signer))
 	}})

@@ -41,5 +41,8 @@ func bootstrapCommands(found FoundCluster, standalone *State, limit int) ([]Comm
 		}
 		page.Graves = append(page.Graves, g)
 	}
+	for _, cmd := range MergesOf(standalone.revocations.changes(revocationIndex{})) {
+		all = append(all, cmd)
+	}
 	return append(all, page, FinishImport{}), nil
 }

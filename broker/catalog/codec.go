@@ -91,6 +91,7 @@ var commandDecoders = indexDecoders(
 	decodeAs[FinishRebalance],
 	decodeAs[CancelRebalance],
 	decodeAs[StoreKafkaGroups],
+	decodeAs[MergeRevocations],
 )
 
 func decodeAs[C Command](raw json.RawMessage) (Command, error) {

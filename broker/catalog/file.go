@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/internal/rules/revocation"
 )
 
 // The file is an envelope with a checksum over the exact bytes of the body; see
@@ -38,6 +39,8 @@ type fileBody struct {
 	KafkaGroups []KafkaGroup `json:"kafka_groups,omitempty"` // added in file version 8
 
 	CompactTopics bool `json:"compact_topics,omitempty"` // added in file version 9
+
+	Revocations []revocation.Entry `json:"revocations,omitempty"` // added in file version 10
 }
 
 // encode encodes a state deterministically. It uses the lowest file version that can represent the state (see
@@ -56,7 +59,7 @@ func encode(s *State) ([]byte, error) {
 
 func envelopeOf(s *State) (fileEnvelope, error) {
 	body := fileBody{Floor: s.floor, Finalized: s.finalized, Streams: make([]fileStream, 0, s.Streams()), Tombstones: make([]fileTombstone, 0, s.tombstones.len())}
-	body.CompactTopics = s.compactTopics
+	body.CompactTopics, body.Revocations = s.compactTopics, s.revocations.changes(revocationIndex{})
 	for e := range s.All() {
 		body.Streams = append(body.Streams, entryToFile(e))
 	}
@@ -162,7 +165,7 @@ func decodeBody(path string, env *fileEnvelope) (*State, error) {
 	}
 	st := New()
 	st.floor, st.finalized, st.compactTopics = body.Floor, body.Finalized, body.CompactTopics
-	st.kafkaGroups = st.kafkaGroups.with(body.KafkaGroups...)
+	st.kafkaGroups, st.revocations = st.kafkaGroups.with(body.KafkaGroups...), st.revocations.with(body.Revocations)
 	for _, f := range body.Streams {
 		e, err := entryFromFile(f)
 		if err != nil {

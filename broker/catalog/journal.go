@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"felix.dev/felix/internal/rules/revocation"
 )
 
 // A journaled file is a snapshot followed by a preallocated journal area, which records fill from the front; see
@@ -45,6 +47,8 @@ type journalChange struct {
 	Tombstones        []fileTombstone `json:"tombstones,omitempty"`
 	RemovedTombstones []fileName      `json:"removed_tombstones,omitempty"`
 	KafkaGroups       []KafkaGroup    `json:"kafka_groups,omitempty"`
+
+	Revocations []revocation.Entry `json:"revocations,omitempty"`
 }
 
 // encodeJournaled encodes a state as a file with an empty journal. The journal area is at least as large as the
@@ -73,6 +77,7 @@ func padding(n int) []byte { return bytes.Repeat([]byte(journalPadding), n) }
 // encodeRecord returns the journal record that describes the change from state old to state next.
 func encodeRecord(seq uint64, old, next *State) ([]byte, error) {
 	change := journalChange{Seq: seq, Floor: next.floor, KafkaGroups: next.kafkaGroups.changes(old.kafkaGroups)}
+	change.Revocations = next.revocations.changes(old.revocations)
 	for c := range next.Changes(old) {
 		if c.New == nil {
 			change.RemovedStreams = append(change.RemovedStreams, fileName(c.Name))
@@ -176,6 +181,7 @@ func replayRecord(s *State, line []byte, seq uint64) error {
 		return fmt.Errorf("unexpected sequence number %d", change.Seq)
 	}
 	s.floor, s.kafkaGroups = change.Floor, s.kafkaGroups.with(change.KafkaGroups...)
+	s.revocations = s.revocations.with(change.Revocations)
 	for _, n := range change.RemovedStreams {
 		s.streams.set(n.name(), nil)
 	}

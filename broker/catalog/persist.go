@@ -13,7 +13,7 @@ import (
 )
 
 // journalThreshold is the minimum number of streams and tombstones for which the file has a journal. A smaller catalog
-// is cheap to rewrite, unless it has Kafka groups, which change often.
+// is cheap to rewrite, unless it has Kafka groups or revocations, which change often.
 const journalThreshold = 64
 
 var errFileReplaced = errors.New("the file was replaced while the catalog was open")
@@ -140,7 +140,7 @@ func (c *Catalog) rewrite(old, next *State) error {
 
 func (c *Catalog) encodeFile(s *State) ([]byte, journal, error) {
 	enabled := c.finalized >= capability.CatalogJournal.Version()
-	switch large := s.Streams()+s.tombstones.len() >= journalThreshold || s.kafkaGroups.bytes > 0; {
+	switch large := s.Streams()+s.tombstones.len() >= journalThreshold || s.kafkaGroups.bytes > 0 || s.revocations.byTenant.len > 0; {
 	case large && (enabled || c.finalized == 0):
 		return encodeJournaled(s)
 	case enabled:

@@ -20,6 +20,7 @@ type State struct {
 	// finalized is the format version set by the latest Finalize command.
 	finalized   int
 	kafkaGroups kafkaGroupIndex
+	revocations revocationIndex
 
 	// The remaining fields are zero on a standalone broker.
 

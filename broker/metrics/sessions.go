@@ -28,7 +28,7 @@ const (
 
 var authResults = []AuthResult{
 	AuthOK, AuthUndecided, "missing", "malformed", "algorithm", "unknown_tenant", "signature",
-	"expired", "not_yet_valid", "issuer", "audience", "subject", "tenant", "review",
+	"expired", "not_yet_valid", "issuer", "audience", "subject", "tenant", "review", "revoked",
 }
 
 // TenantLimit identifies the per-tenant limit that caused a request to be rejected.
@@ -59,7 +59,7 @@ func newSessions(b *builder) Sessions {
 		HandshakesDeferred: b.counter("felix_handshakes_deferred_total", "TLS handshakes that waited for other handshakes."),
 
 		Auth:             newCounters(b, "felix_auth_total", "Token checks, by result.", "result", authResults),
-		CredentialsEnded: b.counter("felix_credentials_ended_total", "QUIC streams and subscriptions ended because their token expired or its key was removed."),
+		CredentialsEnded: b.counter("felix_credentials_ended_total", "QUIC streams and subscriptions ended because their token expired, was revoked or lost its key."),
 		TenantRejected: newCounters(b, "felix_tenant_rejections_total", "Requests rejected by a tenant's limit, by reason.", "reason",
 			[]TenantLimit{"tenant_connections", "tenant_subscriptions", "tenant_publish_rate"}),
 		TenantThrottled: b.counter("felix_tenant_throttled_seconds_total", "Time that publishes were delayed by a tenant's rate limit."),

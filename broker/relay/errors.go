@@ -78,9 +78,9 @@ func (r *Relay) toStreamError(err error) *stream.Error {
 		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, wire.ReasonUpstreamForbidden, time.Second
 		out.Message = "the relay's own token or ServiceAccount " + wire.UpstreamDenialText + ": " + strings.TrimPrefix(e.Message, "forbidden: ")
 	}
-	if e.Code == wire.CodeUnauthenticated {
+	if e.Code == wire.CodeUnauthenticated || e.Code == wire.CodeRevoked {
 		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, wire.ReasonUpstreamForbidden, time.Second
-		out.Message = "upstream rejected the relay's own token, which is invalid or has expired"
+		out.Message = "upstream rejected the relay's own token, which is invalid, expired or revoked"
 	}
 	if e.Code == wire.CodeDraining || e.Code == wire.CodeNotLeader { // these describe an upstream broker, so report only that the shard is moving
 		out.Code, out.Retry, out.Reason = wire.CodeShardUnavailable, wire.RetryNow, stream.ReasonMoving

@@ -38,7 +38,7 @@ func TestClientErrors(t *testing.T) {
 			&client.Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal, Reason: wire.ReasonTokenExpired, Message: "m"},
 			&stream.Error{
 				Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, Reason: "upstream_forbidden", RetryAfter: time.Second,
-				Message: "upstream rejected the relay's own token, which is invalid or has expired",
+				Message: "upstream rejected the relay's own token, which is invalid, expired or revoked",
 			},
 		},
 		"of a broker of upstream": {

@@ -7,6 +7,10 @@ const (
 	ReasonKeyRemoved   = "key_removed"
 )
 
+// ReasonRevoked is the reason of an error for a revoked token, with the same guarantee. The native protocol reports it
+// with CodeRevoked, and HTTP with CodeUnauthenticated.
+const ReasonRevoked = "revoked"
+
 // Reasons for an error caused by a tenant's limit.
 const (
 	ReasonTenantConnections   = "tenant_connections"

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// credentialCheckInterval is the time between checks for expired tokens and removed keys.
+	// credentialCheckInterval is the time between checks for expired or revoked tokens and removed keys.
 	credentialCheckInterval = time.Second
 	// maxPrincipals is how many recent authentications a connection retains as replacements for expired tokens.
 	maxPrincipals = 8
@@ -40,6 +40,16 @@ func (c *Conn) successor(ended *auth.Principal) *auth.Principal {
 	return nil
 }
 
+// Ended returns the reason why the sessions of a principal must end, or "" if they may continue. With
+// Config.KeepExpiredSessions, only a revocation ends them.
+func (s *Service) Ended(p *auth.Principal) auth.Reason {
+	reason := p.Ended()
+	if s.KeepExpiredSessions && reason != auth.ReasonRevoked {
+		return ""
+	}
+	return reason
+}
+
 // requireCredentials calls CheckCredentials, unless the protocol does so itself. Every operation starts with it.
 func (s *Session) requireCredentials() *stream.Error {
 	if s.ProtocolChecksCredentials {
@@ -60,7 +70,7 @@ func (s *Session) CheckCredentials() *stream.Error {
 
 func (s *Session) recheckCredentials() *stream.Error {
 	round := s.svc.credentialRound.Load()
-	if reason := s.principal.Ended(); reason != "" {
+	if reason := s.svc.Ended(s.principal); reason != "" {
 		next := s.conn.successor(s.principal)
 		if next == nil { // credentialRound is not updated, so the next request is checked and fails too
 			s.conn.reportEnded(s.principal, reason)
@@ -74,22 +84,26 @@ func (s *Session) recheckCredentials() *stream.Error {
 }
 
 func credentialsEnded(reason auth.Reason) *stream.Error {
-	e := Errorf(wire.CodeUnauthenticated, "the token has expired")
-	e.Reason = wire.ReasonTokenExpired
-	if reason != auth.ReasonExpired {
-		e.Reason, e.Message = wire.ReasonKeyRemoved, "the token's signing key is no longer trusted"
+	e := Errorf(wire.CodeUnauthenticated, "the token's signing key is no longer trusted")
+	switch reason {
+	case auth.ReasonExpired:
+		e.Reason, e.Message = wire.ReasonTokenExpired, "the token has expired"
+	case auth.ReasonRevoked:
+		e.Reason, e.Message = wire.ReasonRevoked, "the token was revoked"
+	default:
+		e.Reason = wire.ReasonKeyRemoved
 	}
 	return e
 }
 
 func (c *Conn) reportEnded(p *auth.Principal, reason auth.Reason) {
 	c.svc.Metrics.Sessions.CredentialsEnded.Inc()
-	c.svc.Log.Info("access ended: the token expired or its key was removed", slog.String("remote", c.Remote),
+	c.svc.Log.Info("access ended: the token is no longer valid", slog.String("remote", c.Remote),
 		slog.String("principal", principalLabel(p.Tenant, p.Subject)), slog.String("reason", string(reason)))
 }
 
 // CheckCredentials renews or ends the subscriptions whose tokens are no longer valid, and makes each session check its
-// token at its next request. The service calls it periodically unless Config.KeepExpiredSessions is set.
+// token at its next request. The service calls it periodically.
 func (s *Service) CheckCredentials() {
 	s.credentialRound.Add(1)
 	var valid *auth.Principal // subscriptions that share a token need one check
@@ -97,7 +111,7 @@ func (s *Service) CheckCredentials() {
 		if sub.principal == valid {
 			continue
 		}
-		if reason := sub.principal.Ended(); reason != "" {
+		if reason := s.Ended(sub.principal); reason != "" {
 			sub.renewOrEnd(reason)
 		} else {
 			valid = sub.principal

@@ -82,9 +82,7 @@ func New(cfg *Config) *Service {
 	s.stop = stop
 	s.startKafkaGroups(ctx)
 	s.runPeriodically(ctx, grantRefreshInterval, func(now time.Time) { s.RefreshGrants(ctx, now) })
-	if !s.KeepExpiredSessions {
-		s.runPeriodically(ctx, credentialCheckInterval, func(time.Time) { s.CheckCredentials() })
-	}
+	s.runPeriodically(ctx, credentialCheckInterval, func(time.Time) { s.CheckCredentials() })
 	if s.Followers != nil {
 		s.runPeriodically(ctx, proxyReturnInterval, func(time.Time) { s.returnToLocalReplicas(ctx) })
 	}

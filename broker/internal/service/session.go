@@ -117,6 +117,9 @@ func (s *Session) tokenError(err error) *stream.Error {
 	results.With(metrics.AuthResult(rejected.Reason)).Inc()
 	log.Info("token rejected", slog.String("remote", s.conn.Remote), slog.String("reason", string(rejected.Reason)),
 		slog.String("detail", Truncate(rejected.Error(), MaxErrorText)))
+	if rejected.Reason == auth.ReasonRevoked { // only the holder of an authentic token learns this
+		return credentialsEnded(rejected.Reason)
+	}
 	return &stream.Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal, Message: "auth failed", Err: err}
 }
 

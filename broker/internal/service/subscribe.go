@@ -67,7 +67,7 @@ func (src *Source) reauthorize() *stream.Error {
 	a := src.access()
 	c, principal := a.conn, a.principal
 	if a.round != c.svc.credentialRound.Load() {
-		if reason := principal.Ended(); reason != "" {
+		if reason := c.svc.Ended(principal); reason != "" {
 			if principal = c.successor(principal); principal == nil {
 				c.reportEnded(a.principal, reason)
 				return credentialsEnded(reason)
@@ -103,7 +103,7 @@ func (src *Source) Stream() (*stream.Stream, error) {
 // longer valid or the permission was revoked.
 func (src *Source) RevokedError() error {
 	a := src.access()
-	if reason := a.principal.Ended(); reason != "" {
+	if reason := a.conn.svc.Ended(a.principal); reason != "" {
 		return credentialsEnded(reason)
 	}
 	return a.notGrantedError()

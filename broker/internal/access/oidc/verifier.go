@@ -31,6 +31,8 @@ type Config struct {
 	MinInterval time.Duration
 	// Now is the clock for checking a token's validity period. Defaults to time.Now.
 	Now func() time.Time
+	// WatchRevocation is as in auth.Config. Optional.
+	WatchRevocation func(p *auth.Principal, issued time.Time) func() bool
 	// Log receives failed fetches and skipped keys. Required.
 	Log *slog.Logger
 }
@@ -110,8 +112,13 @@ func (v *Verifier) verify(ctx context.Context, c *Issuer, token string) (*auth.P
 	expires, _ := claims.GetExpirationTime() // the parser has validated the exp claim
 	p := auth.NewPrincipal(subject, c.Tenant, permissions)
 	p.Expires = expires.Time
+	var revoked func() bool
+	if watch := v.cfg.WatchRevocation; watch != nil {
+		issued, _ := claims.GetIssuedAt() // nil if the claim is missing or invalid
+		revoked = watch(p, cmp.Or(issued, &jwt.NumericDate{}).Time)
+	}
 	return p.WithLifetime(auth.Lifetime{
-		Until: p.Expires.Add(clockSkew), Now: v.cfg.Now, KeyTrusted: func() bool { return set.contains(signer.thumbprint) },
+		Until: p.Expires.Add(clockSkew), Now: v.cfg.Now, KeyTrusted: func() bool { return set.contains(signer.thumbprint) }, Revoked: revoked,
 	}), nil
 }
 

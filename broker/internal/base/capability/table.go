@@ -75,6 +75,7 @@ const (
 	Cordons
 	RoleReasons
 	RoleConditions
+	Revocations
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -124,6 +125,7 @@ var table = [...]struct {
 	Cordons:           {"cordoned brokers", 9},
 	RoleReasons:       {"failover drills and aborted switches", 9},
 	RoleConditions:    {"preconditions on the role of a stream", 9},
+	Revocations:       {"revoking tokens", 9},
 	Test:              {"the test capability", testVersion},
 }
 

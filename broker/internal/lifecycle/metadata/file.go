@@ -207,6 +207,17 @@ func (f *File) StoreKafkaGroups(cmd catalog.StoreKafkaGroups) error {
 	return f.catalog.StoreKafkaGroups(cmd)
 }
 
+// LatestState is like State, because a standalone broker has the only catalog.
+func (f *File) LatestState(context.Context) (*catalog.State, error) { return f.State(), nil }
+
+// MergeRevocations stores revocations and lifts.
+func (f *File) MergeRevocations(_ context.Context, cmd catalog.MergeRevocations) error {
+	if err := f.gate.Require(catalog.Requires(cmd)); err != nil {
+		return err
+	}
+	return f.catalog.MergeRevocations(cmd)
+}
+
 // NotFound returns the error for a stream that does not exist.
 func NotFound(name catalog.Name) error {
 	return fmt.Errorf("broker: %s: %w", name.Describe(), catalog.ErrNotFound)

@@ -190,6 +190,17 @@ func (s *Raft) ReserveOffsets(n catalog.Name, shard uint32, upTo uint64) (uint64
 	return e.Reserved[shard], nil
 }
 
+// LatestState returns a catalog that includes every change committed before the call.
+func (s *Raft) LatestState(ctx context.Context) (*catalog.State, error) {
+	return s.Cluster.LatestState(ctx)
+}
+
+// MergeRevocations stores revocations and lifts.
+func (s *Raft) MergeRevocations(ctx context.Context, cmd catalog.MergeRevocations) error {
+	_, err := s.propose(ctx, cmd)
+	return err
+}
+
 // proposeAssignment proposes the command that cmd builds from the current cluster view. It tries up to three times if
 // the catalog rejects the shard assignment, as after a membership change.
 func (s *Raft) proposeAssignment(ctx context.Context, cmd func(placement.View) catalog.Command) (r catalog.Result, err error) {

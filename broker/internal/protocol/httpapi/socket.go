@@ -132,7 +132,7 @@ func (s *socket) tick() {
 	switch p := s.principal.Load(); {
 	case p == nil:
 		s.close(ws.StatusPolicyViolation, newError(wire.CodeUnauthenticated, "", "the connection did not authenticate within %v", s.svc.AuthTimeout))
-	case p.Ended() != "" && !s.svc.KeepExpiredSessions:
+	case s.svc.Ended(p) != "":
 		s.close(ws.StatusPolicyViolation, service.CredentialsEnded(p.Ended()))
 	case !s.replying.Load() && !s.alive.Swap(false):
 		s.close(ws.StatusGoingAway, nil)

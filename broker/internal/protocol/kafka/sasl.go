@@ -138,6 +138,8 @@ func (c *conn) useCredentials(creds credentials) error {
 		c.setNamespace(namespace)
 		c.readers.closeAll() // the new token may grant less
 		return nil
+	case e.Reason == wire.ReasonRevoked:
+		return errors.New(e.Message)
 	case e.Code == wire.CodeUnauthenticated:
 		return errors.New("the token is not valid for tenant " + creds.tenant)
 	case e.Code == wire.CodeForbidden:

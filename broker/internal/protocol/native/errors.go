@@ -23,11 +23,19 @@ func retryAfterMS(e *stream.Error) uint64 {
 	return uint64((max(e.RetryAfter, 0) + time.Millisecond - 1) / time.Millisecond)
 }
 
+// nativeCode returns the code that this protocol has for an error. Only this protocol has one for a revoked token.
+func nativeCode(e *stream.Error) wire.Code {
+	if e.Code == wire.CodeUnauthenticated && e.Reason == wire.ReasonRevoked {
+		return wire.CodeRevoked
+	}
+	return e.Code
+}
+
 // errorMessage encodes an error with the fields that the client understands.
 func (s *session) errorMessage(e *stream.Error) *wire.ErrorMsg {
 	m := &wire.ErrorMsg{Message: errorText(e)}
 	if s.Offer.Features.Has(wire.FeatureErrorCodes) {
-		m.Code, m.Retry = e.Code.String(), e.Retry.String()
+		m.Code, m.Retry = nativeCode(e).String(), e.Retry.String()
 		if e.Reason != "" || e.RetryAfter > 0 {
 			m.Detail = &wire.ErrorDetail{Reason: e.Reason, RetryAfterMS: retryAfterMS(e)}
 		}
@@ -41,7 +49,7 @@ func setAckError(ack *wire.Ack, e *stream.Error, offered wire.Flags) {
 	if !offered.Has(wire.FlagAckCode) {
 		return
 	}
-	ack.HasCode, ack.Code, ack.Retry = true, e.Code, e.Retry
+	ack.HasCode, ack.Code, ack.Retry = true, nativeCode(e), e.Retry
 	if offered.Has(wire.FlagAckDetail) && (e.Reason != "" || e.RetryAfter > 0) {
 		ack.HasDetail, ack.Reason, ack.RetryAfterMS = true, e.Reason, retryAfterMS(e)
 	}

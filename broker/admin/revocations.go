@@ -1,0 +1,223 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/rules/revocation"
+)
+
+// Revocations stores the tenants' revocation lists.
+type Revocations interface {
+	// Catalog returns a catalog with every committed change.
+	Catalog(ctx context.Context) (*catalog.State, error)
+	Revoke(ctx context.Context, req RevokeRequest) (RevocationResult, error)
+	Lift(ctx context.Context, tenant, subject string) (RevocationResult, error)
+	Merge(ctx context.Context, entries []Revocation) error
+	// Rejects reports whether this broker's copy of the lists revokes a credential.
+	Rejects(tenant, subject string, issued time.Time) bool
+	// Incomplete reports whether that copy may lack entries because the broker is starting.
+	Incomplete() bool
+}
+
+func (s *Server) revocationRoutes(mux router) {
+	mux.Handle(revocationsPath, s.byMethod(map[string]handler{
+		http.MethodGet:    s.authenticated(s.listRevocations),
+		http.MethodPost:   s.authenticated(s.revoke),
+		http.MethodDelete: s.authenticated(s.liftRevocation),
+	}))
+	mux.Handle(revocationsPath+"/merge", s.byMethod(map[string]handler{http.MethodPost: s.authenticated(s.mergeRevocations)}))
+}
+
+// allowsRevocations reports whether the caller may read a tenant's list or, if change is set, modify it.
+func allowsRevocations(ctx context.Context, p Principal, tenant string, change bool) (bool, error) {
+	if t, ok := p.(tokenPrincipal); ok && tenant != revocation.Certificates && (t.isSystemTenant || t.principal.Tenant == tenant) {
+		everyStream := auth.StreamResource(tenant, "*", "*") // only a wildcard matches an asterisk
+		if t.principal.Allows(auth.TenantManage, "tenant:"+tenant) || t.principal.Allows(auth.StreamManage, everyStream) ||
+			!change && t.principal.Allows(auth.StreamRead, everyStream) {
+			return true, nil
+		}
+	}
+	if cp, ok := p.(clusterPrincipal); ok {
+		return cp.AllowsCluster(ctx, change)
+	}
+	return false, nil
+}
+
+func (s *Server) requireRevocations(ctx context.Context, p Principal, tenant string, change bool) error {
+	granted, err := allowsRevocations(ctx, p, tenant, change)
+	switch {
+	case err != nil:
+		return err
+	case !granted && tenant == revocation.Certificates:
+		return authorizeCluster(ctx, p, change)
+	case !granted:
+		actions := "stream.manage"
+		if !change {
+			actions = "stream.read or stream.manage"
+		}
+		return &Error{Code: CodeForbidden, Retry: RetryFatal, Message: "requires permission tenant.manage on tenant:" + tenant + ", " + actions +
+			" on stream:" + tenant + "/*, or a permission on the cluster"}
+	case s.cfg.Revocations == nil:
+		return errRelayRevocations()
+	}
+	auditOf(ctx).authorized = true
+	return nil
+}
+
+func errRelayRevocations() *Error {
+	return notFound("a relay copies its revocations from the upstream; ask a broker")
+}
+
+// checkRevocationTarget rejects a missing tenant, unless the subject is that of a mirror's certificate.
+func checkRevocationTarget(tenant, subject string) error {
+	switch {
+	case subject == OperatorURI:
+		return invalidRequest("the operator's certificate cannot be revoked; rotate the CA instead")
+	case (tenant == revocation.Certificates) != (subject == mirrorURI):
+		return invalidRequest("a tenant is required for every subject except %s, which has none", mirrorURI)
+	}
+	return nil
+}
+
+func (s *Server) revoke(w http.ResponseWriter, r *http.Request, p Principal) error {
+	var req RevokeRequest
+	if err := readJSON(r, &req); err != nil {
+		return err
+	}
+	return s.changeRevocation(w, r, p, req.Tenant, req.Subject, func() (RevocationResult, error) { return s.cfg.Revocations.Revoke(r.Context(), req) })
+}
+
+func (s *Server) liftRevocation(w http.ResponseWriter, r *http.Request, p Principal) error {
+	tenant, subject := r.URL.Query().Get("tenant"), r.URL.Query().Get("subject")
+	return s.changeRevocation(w, r, p, tenant, subject, func() (RevocationResult, error) { return s.cfg.Revocations.Lift(r.Context(), tenant, subject) })
+}
+
+func (s *Server) changeRevocation(w http.ResponseWriter, r *http.Request, p Principal, tenant, subject string, change func() (RevocationResult, error)) error {
+	auditOf(r.Context()).Object = strings.TrimPrefix(tenant+"/"+subject, "/")
+	if err := checkRevocationTarget(tenant, subject); err != nil {
+		return err
+	}
+	if err := s.requireRevocations(r.Context(), p, tenant, true); err != nil {
+		return err
+	}
+	result, err := change()
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, result)
+	return nil
+}
+
+func (s *Server) mergeRevocations(w http.ResponseWriter, r *http.Request, p Principal) error {
+	var list RevocationList
+	if err := readJSON(r, &list); err != nil {
+		return err
+	}
+	if n := len(list.Revocations); n == 0 || n > revocationsPerPage {
+		return invalidRequest("revocations has %d entries: want 1 to %d", n, revocationsPerPage)
+	}
+	for i := range list.Revocations {
+		e := &list.Revocations[i]
+		if err := checkRevocationTarget(e.Tenant, e.Subject); err != nil {
+			return err
+		}
+		if err := s.requireRevocations(r.Context(), p, e.Tenant, true); err != nil {
+			return err
+		}
+	}
+	if err := s.cfg.Revocations.Merge(r.Context(), list.Revocations); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+func (s *Server) listRevocations(w http.ResponseWriter, r *http.Request, p Principal) error {
+	lifted, err := parseSwitch(r, "lifted")
+	if err != nil {
+		return err
+	}
+	params := r.URL.Query()
+	st, tenants, err := s.readableRevocations(r.Context(), p, params.Get("tenant"))
+	if err != nil {
+		return err
+	}
+	var revision uint64
+	for _, tenant := range tenants {
+		revision += st.Revocations(tenant).Revision()
+	}
+	page := RevocationList{Revocations: []Revocation{}, Revision: strconv.FormatUint(revision, 16)}
+	if page.Revision != params.Get("unless_revision") {
+		page.fill(st, tenants, params.Get("after"), lifted)
+	}
+	writeJSON(w, http.StatusOK, page)
+	return nil
+}
+
+// readableRevocations returns the catalog, and the selected tenants whose lists the caller may read.
+func (s *Server) readableRevocations(ctx context.Context, p Principal, only string) (st *catalog.State, tenants []string, err error) {
+	if only != "" {
+		err = s.requireRevocations(ctx, p, only, false)
+	} else if s.cfg.Revocations == nil {
+		err = errRelayRevocations()
+	}
+	if err == nil {
+		st, err = s.cfg.Revocations.Catalog(ctx)
+	}
+	if err != nil || only != "" {
+		return st, []string{only}, err
+	}
+	for tenant := range st.RevocationLists() {
+		if granted, err := allowsRevocations(ctx, p, tenant, false); err != nil {
+			return nil, nil, err
+		} else if granted {
+			tenants = append(tenants, tenant)
+		}
+	}
+	return st, tenants, nil
+}
+
+// fill adds the entries that follow the position after, which has the form TENANT/SUBJECT.
+func (l *RevocationList) fill(st *catalog.State, tenants []string, after string, lifted bool) {
+	firstTenant, lastSubject, _ := strings.Cut(after, "/")
+	for _, tenant := range tenants {
+		if tenant < firstTenant {
+			continue
+		} else if tenant > firstTenant {
+			lastSubject = ""
+		}
+		for e := range st.Revocations(tenant).After(lastSubject) {
+			if !lifted && !e.Active() {
+				continue
+			}
+			if n := len(l.Revocations); n == revocationsPerPage {
+				l.Next = l.Revocations[n-1].Tenant + "/" + l.Revocations[n-1].Subject
+				return
+			}
+			l.Revocations = append(l.Revocations, Revocation(*e))
+		}
+	}
+}
+
+// requireCompleteRevocations rejects a change while a starting broker could mistake a revoked caller for a valid one.
+// Reads stay available, because they explain a slow start and return no streams or records yet.
+func (s *Server) requireCompleteRevocations(r *http.Request) error {
+	if r.Method == http.MethodGet || r.Method == http.MethodHead || s.cfg.Revocations == nil || !s.cfg.Revocations.Incomplete() {
+		return nil
+	}
+	return &Error{
+		Code: CodeShardUnavailable, Retry: RetryAfter, Detail: &Detail{RetryAfterMS: shortRetryMS},
+		Message: "the broker is starting and has not loaded its catalog yet",
+	}
+}
+
+// mirrorRevoked reports whether the request's verified certificate, which is a mirror's, is revoked.
+func (s *Server) mirrorRevoked(r *http.Request) bool {
+	return s.cfg.Revocations != nil && s.cfg.Revocations.Rejects(revocation.Certificates, mirrorURI, r.TLS.VerifiedChains[0][0].NotBefore)
+}

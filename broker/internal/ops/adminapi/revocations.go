@@ -1,0 +1,160 @@
+package adminapi
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/base/wallclock"
+	"felix.dev/felix/internal/rules/revocation"
+)
+
+const (
+	// issuerSkew is how far an issuer's clock may be ahead. The default cutoff is that far in the future.
+	issuerSkew           = time.Minute
+	serviceAccountPrefix = "system:serviceaccount:"
+)
+
+// RevocationStore is the catalog of a standalone broker or a cluster.
+type RevocationStore interface {
+	State() *catalog.State
+	// LatestState returns a catalog that includes every change committed before the call.
+	LatestState(context.Context) (*catalog.State, error)
+	MergeRevocations(context.Context, catalog.MergeRevocations) error
+}
+
+// Revocations implements admin.Revocations.
+type Revocations struct {
+	Store        RevocationStore
+	Capabilities *capability.Gate
+	Clock        *wallclock.Clock
+	// Loading reports whether the broker is still loading its catalog.
+	Loading func() bool
+	// Peers is nil on a standalone broker.
+	Peers *Peers
+	// Relays waits until the relays that are connected to this broker have the tenant's current list, or until ctx ends.
+	// It returns those that do not have it.
+	Relays func(ctx context.Context, tenant string) []admin.Unconfirmed
+	// ServiceAccountsByOIDC is set if the tokens of ServiceAccounts can only be OIDC tokens, which are revocable.
+	ServiceAccountsByOIDC bool
+}
+
+// Rejects implements admin.Revocations.
+func (r *Revocations) Rejects(tenant, subject string, issued time.Time) bool {
+	return r.Store.State().Revocations(tenant).Rejects(subject, issued)
+}
+
+// Incomplete implements admin.Revocations.
+func (r *Revocations) Incomplete() bool {
+	return r.Loading() && r.Capabilities.Enabled(capability.Revocations)
+}
+
+// Catalog implements admin.Revocations.
+func (r *Revocations) Catalog(ctx context.Context) (*catalog.State, error) {
+	if r.Loading() {
+		return nil, unavailableError("the broker is starting and has not loaded its catalog yet")
+	}
+	st, err := r.Store.LatestState(ctx)
+	return st, adminError(err)
+}
+
+// Revoke implements admin.Revocations.
+func (r *Revocations) Revoke(ctx context.Context, req admin.RevokeRequest) (admin.RevocationResult, error) {
+	switch {
+	case req.Keep < 0:
+		return admin.RevocationResult{}, invalidRevocation("keep must not be negative")
+	case strings.HasPrefix(req.Subject, serviceAccountPrefix) && !r.ServiceAccountsByOIDC:
+		return admin.RevocationResult{}, invalidRevocation(
+			"Kubernetes decides the access of a ServiceAccount, so it cannot be revoked here: remove its RoleBindings, or delete the ServiceAccount")
+	}
+	return r.change(ctx, req.Tenant, req.Subject, func(list *revocation.List, now time.Time) ([]revocation.Entry, error) {
+		cutoff := req.Cutoff
+		if cutoff.IsZero() {
+			cutoff = now.Add(issuerSkew)
+		}
+		return []revocation.Entry{list.Revoke(req.Tenant, req.Subject, cutoff, now, time.Duration(req.Keep))}, nil
+	})
+}
+
+// Lift implements admin.Revocations.
+func (r *Revocations) Lift(ctx context.Context, tenant, subject string) (admin.RevocationResult, error) {
+	return r.change(ctx, tenant, subject, func(list *revocation.List, now time.Time) ([]revocation.Entry, error) {
+		switch e := list.Get(subject); {
+		case e == nil:
+			return nil, &admin.Error{
+				Code: admin.CodeNotFound, Retry: admin.RetryFatal, Message: fmt.Sprintf("subject %.100q is not revoked in tenant %.128q", subject, tenant),
+			}
+		case e.Active():
+			return []revocation.Entry{e.Lifted(now)}, nil
+		}
+		return nil, nil
+	})
+}
+
+// change merges the entries that decide derives from the tenant's latest list, and waits for confirmations.
+func (r *Revocations) change(ctx context.Context, tenant, subject string,
+	decide func(*revocation.List, time.Time) ([]revocation.Entry, error),
+) (result admin.RevocationResult, err error) {
+	st, err := r.Catalog(ctx)
+	if err != nil {
+		return result, err
+	}
+	entries, err := decide(st.Revocations(tenant), r.Clock.Now())
+	if err == nil {
+		err = r.merge(ctx, entries)
+	}
+	if err != nil {
+		return result, err
+	}
+	if st, err = r.Catalog(ctx); err != nil {
+		return result, &admin.Error{
+			Code: admin.CodeNoLeader, Retry: admin.RetryOutcomeUnknown, Message: "the change is stored, but could not be confirmed; repeat the request",
+		}
+	}
+	if e := st.Revocations(tenant).Get(subject); e != nil {
+		result.Revocation = admin.Revocation(*e)
+	}
+	result.Unconfirmed = r.confirm(ctx, st, tenant)
+	return result, nil
+}
+
+// Merge implements admin.Revocations.
+func (r *Revocations) Merge(ctx context.Context, copied []admin.Revocation) error {
+	entries := make([]revocation.Entry, len(copied))
+	for i := range copied {
+		entries[i] = revocation.Entry(copied[i])
+		if marker, ok := entries[i].Expired(r.Clock); ok {
+			entries[i] = marker // otherwise, an old backup would end sessions until the next call of Expire
+		}
+	}
+	return r.merge(ctx, entries)
+}
+
+func (r *Revocations) merge(ctx context.Context, entries []revocation.Entry) error {
+	if err := (catalog.MergeRevocations{Entries: entries}).Validate(); err != nil {
+		return invalidRevocation(err.Error())
+	}
+	for _, cmd := range catalog.MergesOf(entries) {
+		if err := r.Store.MergeRevocations(ctx, cmd); err != nil {
+			return adminError(err)
+		}
+	}
+	return nil
+}
+
+// Expire ends the revocations whose time has passed by the clock that retention uses.
+func (r *Revocations) Expire(ctx context.Context) error {
+	var markers []revocation.Entry
+	for _, list := range r.Store.State().RevocationLists() {
+		markers = append(markers, list.Expired(r.Clock)...)
+	}
+	return r.merge(ctx, markers)
+}
+
+func invalidRevocation(message string) error {
+	return &admin.Error{Code: admin.CodeInvalidRequest, Retry: admin.RetryFatal, Message: message}
+}
