@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // Values of SubscribeConfig.ResumeTimeout and WatchConfig.ResumeTimeout.
@@ -118,7 +119,7 @@ func (cfg *SubscribeConfig) validate() error {
 		return invalidRequest("subscribe: the interval %v is not between 0 and %v", cfg.Interval, wire.MaxRoundInterval)
 	case cfg.Interval > 0 && !cfg.LatestPerKey:
 		return invalidRequest("subscribe: Interval requires LatestPerKey")
-	case cfg.LatestPerKey && cfg.Start.kind == startLast && !isOneKey(cfg.Keys):
+	case cfg.LatestPerKey && cfg.Start.kind == startLast && len(shardplan.ExactKeys(cfg.Keys)) != 1:
 		return invalidRequest("subscribe: LatestPerKey cannot start at the last records of several keys, because that would omit keys")
 	}
 	return checkSelection(cfg.Keys, cfg.Start.wire().Last())

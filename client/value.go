@@ -31,13 +31,6 @@ func (c *Client) Value(ctx context.Context, s Stream, key []byte) (e ShardEvent,
 	}
 }
 
-func isOneKey(keys KeyFilter) bool {
-	for term := range keys.Terms() {
-		return !term.Prefix && keys.Len() == 1
-	}
-	return false
-}
-
 // deletedAsNotFound replaces the io.EOF that ends a subscription to a deleted stream.
 func deletedAsNotFound(s Stream, err error) error {
 	if err == io.EOF { //nolint:errorlint // a wrapped EOF is not the clean end

@@ -30,7 +30,7 @@ type Request struct {
 
 // NewReader returns the plan of a request.
 func NewReader(l Layout, request Request) *Reader {
-	r := &Reader{request: request, keys: exactKeysOf(request.Keys), shards: make([]cursor, len(request.Positions))}
+	r := &Reader{request: request, keys: ExactKeys(request.Keys), shards: make([]cursor, len(request.Positions))}
 	r.adopt(l)
 	for i := range r.shards {
 		c := &r.shards[i]
@@ -57,7 +57,8 @@ func (c *cursor) parked() bool {
 	return c.nextInChain() > at && (at == 0 || slices.ContainsFunc(c.ranges, func(part Range) bool { return part.End == at }))
 }
 
-func exactKeysOf(f wire.KeyFilter) (keys [][]byte) {
+// ExactKeys returns the keys that a filter selects, or nil if it has a prefix or selects every record.
+func ExactKeys(f wire.KeyFilter) (keys [][]byte) {
 	for term := range f.Terms() {
 		if term.Prefix {
 			return nil

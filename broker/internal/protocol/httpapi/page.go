@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 const defaultLimit, maxLimit = 100, 1000
@@ -54,12 +55,12 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	}
 	var selected *uint32
 	if shards > 1 && !query.Has("shard") && !req.keys.IsZero() {
-		key, single := singleKey(req.keys)
-		if !single || others.Last() != 1 {
+		keys := shardplan.ExactKeys(req.keys)
+		if len(keys) != 1 || others.Last() != 1 {
 			return newError(wire.CodeInvalidRequest, reasonShardRequired, "a page is from one shard, but a key can have records in any of the stream's %d; "+
 				"set shard, or use /value for a key's current value or /events to read all shards", shards)
 		}
-		current, err := h.lookUp(ctx, req, key, nil)
+		current, err := h.lookUp(ctx, req, keys[0], nil)
 		if err != nil {
 			return err
 		}

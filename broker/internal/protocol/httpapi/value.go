@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/base/sleep"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 // opaqueType is the content type of a value. Together with nosniff, it keeps a browser from rendering or running one.
@@ -30,17 +31,6 @@ func (h *handler) writeValue(w http.ResponseWriter, contentType string, value []
 	w.Header().Set("Content-Length", strconv.Itoa(len(value)))
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.writeTimeout)) // fails only on a closed connection
 	_, _ = w.Write(value)                                                              // #nosec G705 -- never served as a document; fails only if the client has disconnected
-}
-
-// singleKey returns the key of a filter that selects exactly one.
-func singleKey(keys wire.KeyFilter) (key string, ok bool) {
-	for term := range keys.Terms() {
-		if ok || term.Prefix {
-			return "", false
-		}
-		key, ok = term.Text, true
-	}
-	return key, ok
 }
 
 // streamValue responds with the newest record of a key in a stream.
@@ -60,7 +50,7 @@ func (h *handler) streamValue(w http.ResponseWriter, r *http.Request, query url.
 	}
 	defer req.close()
 	var body []byte
-	key, _ := singleKey(req.keys)
+	key := shardplan.ExactKeys(req.keys)[0]
 	found, contentType := false, opaqueType
 	_, err = h.lookUp(ctx, req, key, func(shard uint32, record *stream.Record) (err error) {
 		if found = !record.Null; asJSON {
@@ -75,7 +65,7 @@ func (h *handler) streamValue(w http.ResponseWriter, r *http.Request, query url.
 	case err != nil:
 		return err
 	case !found:
-		return keyNotFound("stream", key)
+		return keyNotFound("stream", string(key))
 	case size > service.RequestOverhead:
 		if e := req.ReserveResponse(size); e != nil {
 			return e
@@ -88,7 +78,7 @@ func (h *handler) streamValue(w http.ResponseWriter, r *http.Request, query url.
 
 // lookUp returns the shard with the newest record of the request's only key, or the key's shard if there is no record. It
 // calls newer, which may be nil, with each record that is the newest so far.
-func (h *handler) lookUp(ctx context.Context, req *request, key string, newer func(uint32, *stream.Record) error) (uint32, error) {
+func (h *handler) lookUp(ctx context.Context, req *request, key []byte, newer func(uint32, *stream.Record) error) (uint32, error) {
 	f := &follower{selection: selection{shard: allShards, others: wire.StartAtLast(1)}, looksUp: true, svc: h.svc, request: req, out: eventWriter{ctx: ctx}}
 	subs, err := f.subscribeAll()
 	if err != nil {
@@ -100,7 +90,7 @@ func (h *handler) lookUp(ctx context.Context, req *request, key string, newer fu
 		}
 	}
 	l := f.plan.reader.Layout()
-	current, highest := wire.ShardOf([]byte(key), true, l.Shards, l.Routing), wire.Rank(0)
+	current, highest := wire.ShardOf(key, true, l.Shards, l.Routing), wire.Rank(0)
 	for i, sub := range subs {
 		if !sub.hasBacklog() {
 			continue
