@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -379,10 +380,54 @@ func TestFewUnusedViewsRemain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newRoundsModel(t, Config{}, nil)
 		for i := range 2 * maxUnusedViews {
-			m.subscribe(SubscribeOptions{Keys: filterOf(strconv.Itoa(i))}).Close()
+			m.subscribe(SubscribeOptions{Keys: filterOf(strconv.Itoa(i) + "*")}).Close()
 		}
 		if got := len(m.views.views); got != maxUnusedViews {
 			t.Errorf("views without subscriptions: got %d, want %d", got, maxUnusedViews)
+		}
+	})
+}
+
+func TestReadsOfSingleKeysDoNotDisplaceTheViewOfATable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newRoundsModel(t, Config{}, &fakeLog{auto: true})
+		m.publishEach(maxUnusedViews)
+		load := func(keys wire.KeyFilter) {
+			c := m.subscribe(SubscribeOptions{Start: earliest, Keys: keys})
+			c.drain()
+			c.Close()
+		}
+		for _, key := range m.keys {
+			load(filterOf(key))
+		}
+		if got := len(m.views.views); got != 0 {
+			t.Errorf("views after reads of single keys: got %d, want 0", got)
+		}
+		before := m.budget.Views().Fills.Load()
+		load(wire.KeyFilter{})
+		load(wire.KeyFilter{})
+		if got := m.budget.Views().Fills.Load() - before; got != 1 {
+			t.Errorf("fills for two tables in turn: got %d, want 1", got)
+		}
+	})
+}
+
+func TestFillsThatDoNotFitBackOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newRoundsModel(t, Config{Memory: memory.New(1<<20, nil), TailBytes: 64 << 10}, &fakeLog{auto: true})
+		m.publishEach(1000)
+		m.subscribe(SubscribeOptions{}) // keeps the view in use
+		var filledAt []int
+		for minute := range 50 {
+			c := m.subscribe(SubscribeOptions{Start: earliest})
+			c.read(1, 1)
+			if c.Close(); m.budget.Views().Fills.Load() > uint64(len(filledAt)) {
+				filledAt = append(filledAt, minute)
+			}
+			time.Sleep(time.Minute)
+		}
+		if want := []int{0, 1, 3, 7, 15, 31, 47}; !slices.Equal(filledAt, want) {
+			t.Errorf("minutes with a fill: got %v, want %v", filledAt, want)
 		}
 	})
 }

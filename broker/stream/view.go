@@ -17,8 +17,9 @@ const (
 	viewBytes = 1 << 10
 	// copiedNodeBytes estimates the tree nodes that an older version retains for each removed entry.
 	copiedNodeBytes = 1 << 10
-	// refillDelay is how long a view that did not fit its memory declines to be filled again.
-	refillDelay = time.Minute
+	// refillDelay is how long a view that did not fit its memory declines to be filled again. Each consecutive fill that
+	// does not fit doubles the delay, up to maxRefillDelay.
+	refillDelay, maxRefillDelay = time.Minute, 16 * time.Minute
 )
 
 // view serves the subscriptions with SubscribeOptions.LatestPerKey that have the same filter and shape.
@@ -100,8 +101,11 @@ func (v *view) Shrink(limit int64, _ bool) {
 	if v.bytes() <= limit {
 		return
 	}
+	if v.fill.running != nil {
+		v.fill.backoff = min(max(2*v.fill.backoff, refillDelay), maxRefillDelay)
+	}
 	v.abandonFill()
-	v.fill.notBefore = time.Now().Add(refillDelay)
+	v.fill.notBefore = time.Now().Add(max(v.fill.backoff, refillDelay))
 	before := v.tree.Len()
 	for v.bytes() > limit && v.tree.Len() > 0 {
 		v.dropOldest(math.MaxUint64)

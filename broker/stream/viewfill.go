@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
 const (
@@ -30,6 +31,7 @@ type fillState struct {
 	running   *fill // nil if there is none
 	bytes     int64 // the memory of the running fill
 	notBefore time.Time
+	backoff   time.Duration // the delay after the last fill if that did not fit, and otherwise 0
 
 	// A fill verifies only that it has missed no tombstone at or above its horizon. A subscriber that needs earlier ones can
 	// rely on the view only if the shard has accepted its own horizon since.
@@ -88,7 +90,7 @@ func (f *fill) run() {
 	v := f.view
 	v.mu.Lock()
 	if v.fill.running == f {
-		if v.fill.running, v.fill.bytes = nil, 0; err != nil {
+		if v.fill.running, v.fill.bytes, v.fill.backoff = nil, 0, 0; err != nil {
 			v.fill.notBefore = time.Now().Add(fillRetryDelay)
 		}
 	}
@@ -108,7 +110,7 @@ func (f *fill) read() error {
 			return err
 		}
 	}
-	if keys := exactKeys(v.keys); len(keys) > 0 && history != nil && !v.shard.store.isRemote() {
+	if keys := shardplan.ExactKeys(v.keys); len(keys) > 0 && len(keys) <= maxSearchedKeys && history != nil && !v.shard.store.isRemote() {
 		return f.inTurn(func() error { return f.search(keys) })
 	}
 	for next := f.from; next < f.to; {
@@ -151,17 +153,6 @@ func (f *fill) addFrame(frame *Frame) error {
 		return nil
 	}
 	return f.charge()
-}
-
-// exactKeys returns the keys of a filter that has only a few exact keys, and otherwise nil.
-func exactKeys(filter wire.KeyFilter) (keys [][]byte) {
-	for t := range filter.Terms() {
-		if t.Prefix || len(keys) == maxSearchedKeys {
-			return nil
-		}
-		keys = append(keys, []byte(t.Text))
-	}
-	return keys
 }
 
 // search finds the last record of each key from the end of the range.

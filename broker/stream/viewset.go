@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
-// A few views without subscriptions stay for a while, so that the next subscriber needs no scan.
+// A few views without subscriptions stay for a while, so that the next subscriber needs no scan. The view of a single
+// key does not, because one search fills it, and reads of keys' values would otherwise displace the views of tables.
 const unusedViewLifetime, maxUnusedViews = time.Minute, 32
 
 // viewSet owns a shard's views and their goroutines.
@@ -77,7 +79,7 @@ func (v *view) leave() {
 		return
 	}
 	v.unwatchShard()
-	if v.shard.isClosing() || set.closed || set.unused == maxUnusedViews {
+	if v.shard.isClosing() || set.closed || set.unused == maxUnusedViews || len(shardplan.ExactKeys(v.keys)) == 1 {
 		set.remove(v)
 		return
 	}
