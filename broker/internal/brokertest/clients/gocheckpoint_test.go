@@ -163,9 +163,7 @@ func TestGoCheckpointReportsLostRecords(t *testing.T) {
 		t.Run(reason, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-				s.core = s.c.AddStandalone("core").Start()
-				s.at = s.core
+				s := newHTTPSite(t)
 				s.createForgetful()
 				s.storeWords("a=1")
 				cfg, quiet := continuing(s.wantWords(roundsFrom(client.Earliest()), "a=1")), keyedFrom(client.Earliest(), "q")

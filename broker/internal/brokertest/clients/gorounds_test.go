@@ -157,9 +157,7 @@ func TestGoToEndCompletesAnInterruptedRound(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-				s.core = s.c.AddStandalone("core").Start()
-				s.at = s.core
+				s := newHTTPSite(t)
 				s.create("Durable", 2)
 				const keys = 24
 				write := func(value string) {
@@ -242,8 +240,7 @@ func TestGoSlowSubscriberReceivesFreshValues(t *testing.T) {
 		t.Run(fmt.Sprint(tt.transport, tt.shards), func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-				s.core = s.c.AddStandalone("core").Start()
+				s := newHTTPSite(t)
 				s.create("Memory", tt.shards)
 				c := s.core.Client(func(cfg *client.Config) { cfg.Transport = tt.transport })
 				p, err := c.NewPublisher(brokertest.StreamOf("s"), client.PublisherConfig{})
@@ -341,9 +338,7 @@ func TestGoSlowSubscriberKeepsRoundsThatItCannotReadAgain(t *testing.T) {
 			t.Run(fmt.Sprint(name, " NoReconnect=", noReconnect), func(t *testing.T) {
 				t.Parallel()
 				testkit.Simulate(t, func(t *testing.T) {
-					s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-					s.core = s.c.AddStandalone("core").Start()
-					s.at = s.core
+					s := newHTTPSite(t)
 					s.create("Durable", 1)
 					sub, err := s.at.Client().Subscribe(t.Context(), brokertest.StreamOf("s"), client.SubscribeConfig{
 						Start: client.Earliest(), LatestPerKey: true, Metadata: true, NoReconnect: noReconnect,
@@ -389,9 +384,7 @@ func TestGoRoundThatContinuesAcrossARecoveryReportsAGap(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-				s.core = s.c.AddStandalone("core").Start()
-				s.at = s.core
+				s := newHTTPSite(t)
 				source, recoverStream := lose(s)
 				source.storeWords("k=2")
 				var gapsFrom []uint64

@@ -151,8 +151,7 @@ func TestGoTableRemovesKeysWhoseTombstonesItMissed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-				s.core = s.c.AddStandalone("core").Start()
+				s := newHTTPSite(t)
 				s.at = s.c.AddRelay("relay", s.c.Nodes()).Start()
 				s.createForgetful()
 				s.storeWords("a=1 b=1 c=1")
@@ -173,17 +172,11 @@ func TestGoTableRemovesKeysWhoseTombstonesItMissed(t *testing.T) {
 func TestGoTableUndoesWhatAPromotionLost(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("standby").Start()
-		s.at = s.core
-		source := s.addSource("Durable")
-		s.createStandbyOf(source, "Durable")
+		s, source := newStandbySites(t)
 		source.storeWords("a=1 b=1")
 		s.copyFrom(source, 0)
 		source.storeWords("b=2 c=1")
-		table := s.watchTable(source.core.Client(func(cfg *client.Config) {
-			cfg.Addrs = append(cfg.Addrs, s.c.ClientConfig(s.core).Addrs...)
-		}), client.TableConfig{})
+		table := s.watchTable(source.core.Client(s.addAsFallback), client.TableConfig{})
 		table.want("a=1 b=2 c=1", "a=1 b=2 c=1")
 		s.forcePromotion()
 		source.core.Stop()
@@ -195,14 +188,8 @@ func TestGoTableUndoesWhatAPromotionLost(t *testing.T) {
 func TestGoTableRereadsARoundThatAPromotionCutShort(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("standby").Start()
-		s.at = s.core
-		source := s.addSource("Durable")
-		s.createStandbyOf(source, "Durable")
-		c := source.core.Client(func(cfg *client.Config) {
-			cfg.Addrs, cfg.StreamWindow = append(cfg.Addrs, s.c.ClientConfig(s.core).Addrs...), 16<<10
-		})
+		s, source := newStandbySites(t)
+		c := source.core.Client(s.addAsFallback, func(cfg *client.Config) { cfg.StreamWindow = 16 << 10 })
 		blocked, unblock := make(chan struct{}), make(chan struct{})
 		block := sync.OnceFunc(func() { close(blocked); <-unblock })
 		table, err := c.OpenTable(t.Context(), brokertest.StreamOf("s"), client.TableConfig{

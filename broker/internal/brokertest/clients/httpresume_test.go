@@ -8,8 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/brokertest"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 	"felix.dev/felix/internal/testkit/ssetest"
@@ -22,6 +24,26 @@ type httpSite struct {
 	core, at *simcluster.Node
 }
 
+// newHTTPSite starts a standalone broker that has no stream yet, and that serves the requests itself.
+func newHTTPSite(t *testing.T, change ...func(*broker.Config)) *httpSite {
+	c := brokertest.NewCluster(t)
+	core := c.AddStandalone("core", change...).Start()
+	return &httpSite{t, c, core, core}
+}
+
+// newStandbySites starts two brokers. The first one's stream is a standby of the second one's.
+func newStandbySites(t *testing.T) (standby, source *httpSite) {
+	standby = newHTTPSite(t)
+	source = standby.addSource("Durable")
+	standby.createStandbyOf(source, "Durable")
+	return standby, source
+}
+
+// addAsFallback lets a client of another broker fail over to the site's.
+func (s *httpSite) addAsFallback(cfg *client.Config) {
+	cfg.Addrs = append(cfg.Addrs, s.c.ClientConfig(s.core).Addrs...)
+}
+
 // eachHTTPSite runs a test against a broker and against a relay.
 func eachHTTPSite(t *testing.T, test func(*testing.T, *httpSite)) {
 	t.Parallel()
@@ -29,9 +51,8 @@ func eachHTTPSite(t *testing.T, test func(*testing.T, *httpSite)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-				s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
-				if s.at = s.core; name == "relay" {
+				s := newHTTPSite(t, brokertest.WithHTTP)
+				if name == "relay" {
 					s.at = s.c.AddRelay("relay", []*simcluster.Node{s.core}, brokertest.WithHTTP).Start()
 				}
 				test(t, s)
@@ -167,9 +188,7 @@ func TestHTTPReportsAnEmptyDiskAsAGap(t *testing.T) {
 func TestHTTPResumesAfterAVolumeRollback(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
-		s.at = s.core
+		s := newHTTPSite(t, brokertest.WithHTTP)
 		s.create("Durable", 1)
 		s.publish("ab")
 		snapshot := s.core.SnapshotVolume()

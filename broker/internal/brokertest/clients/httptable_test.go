@@ -245,12 +245,7 @@ func TestHTTPTableResetsWhenRetentionPassesAnOpenResponse(t *testing.T) {
 
 // withoutStream runs a test against a standalone broker.
 func withoutStream(t *testing.T, test func(*testing.T, *httpSite)) {
-	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
-		s.at = s.core
-		test(t, s)
-	})
+	testkit.Simulate(t, func(t *testing.T) { test(t, newHTTPSite(t, brokertest.WithHTTP)) })
 }
 
 // An id without a tag cannot reveal a restore, just as no id reveals a forced promotion.
@@ -448,9 +443,7 @@ func TestHTTPTableResetsForExpiredTombstonesOfAnAddedShard(t *testing.T) {
 func TestViewMetricsCountMemoryAndScans(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
-		s.at = s.core
+		s := newHTTPSite(t, brokertest.WithHTTP)
 		s.create("Durable", 1)
 		values := s.setKeys(20, 2, "a")
 		load := func(what string, wantBytes bool, wantMisses float64) {

@@ -405,8 +405,7 @@ func (s *httpSite) moveKey(from, to uint32) {
 // openAtRelay returns a relay that has opened the Durable stream s of two shards.
 func openAtRelay(t *testing.T) *httpSite {
 	t.Helper()
-	s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-	s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
+	s := newHTTPSite(t, brokertest.WithHTTP)
 	s.at = s.c.AddRelay("relay", []*simcluster.Node{s.core}, brokertest.WithHTTP).Start()
 	s.create("Durable", 2)
 	s.check("GET "+streamURL+"records?shard=0", "", 200, "")

@@ -74,9 +74,7 @@ func TestFullBrokerIsReportedThroughRelayAndStatus(t *testing.T) {
 // records of the key "k", which are numbered from 0 and padded to size.
 func largeKeyHistory(t *testing.T, shards uint32, perShard, size int, change ...func(*broker.Config)) *httpSite {
 	t.Helper()
-	s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-	s.core = s.c.AddStandalone("core", append(change, brokertest.WithHTTP)...).Start()
-	s.at = s.core
+	s := newHTTPSite(t, append(change, brokertest.WithHTTP)...)
 	s.create("Durable", 1)
 	_, err := s.core.Admin().UpdateStream(t.Context(), brokertest.Named("s"), admin.StreamChange{Shards: &shards})
 	testkit.Must(t, err)

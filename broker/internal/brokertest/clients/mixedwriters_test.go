@@ -137,8 +137,7 @@ func TestRemovedWriteOfAnotherHashIsAGap(t *testing.T) {
 func TestAddingShardsWarnsOfKafkaProducers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("core").Start()
+		s := newHTTPSite(t)
 		s.create("Durable", 1)
 		s.produceLike(wire.RoutingCRC32, 1, "k", 1)
 		st, err := s.core.Admin().UpdateStream(t.Context(), brokertest.Named("s"), admin.StreamChange{Shards: new(uint32(4))})

@@ -181,8 +181,7 @@ func TestSlowSearchThroughAFedShardIsNotRetryable(t *testing.T) {
 	smallRing := func(cfg *broker.Config) { cfg.Streams.TailBytes = 1 << 20 }
 	for name, start := range map[string]func(*testing.T) (*httpSite, *client.Client){
 		"relays": func(t *testing.T) (*httpSite, *client.Client) {
-			s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-			s.core = s.c.AddStandalone("core", smallRing).Start()
+			s := newHTTPSite(t, smallRing)
 			near := s.c.AddRelay("near", []*simcluster.Node{s.core}, withShortBackfill).Start()
 			s.at = s.c.AddRelay("far", []*simcluster.Node{near}, withShortBackfill, brokertest.WithHTTP).Start()
 			s.create("Durable", 1)

@@ -96,33 +96,41 @@ func TestValueThroughARelayFollowsAcknowledgedWrites(t *testing.T) {
 	})
 }
 
-func TestTableLoadsThroughARelayAfterATrimAndAPurge(t *testing.T) {
+func TestTableLoadsThroughRelaysAfterATrimAndAPurge(t *testing.T) {
 	t.Parallel()
-	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
-		s.at = s.core
-		relay := s.c.AddRelay("relay", []*simcluster.Node{s.core}, withShortBackfill).Start()
-		through := relay.Client()
-		s.createForgetful()
-		s.setKeys(20, 1, "a")
-		s.trimFirstShard(5)
-		brokertest.SubscribeAll(t, through, client.StreamConfig{}) // the relay learns a horizon from before the purge
-		s.deleteKey("k9")
-		s.setKeys(1, 8, "b") // compaction keeps a shard's last record
-		time.Sleep(20 * time.Second)
-		if _, page := s.do("GET", streamURL+"records", ""); strings.Contains(page, `"null"`) { //nolint:bodyclose // do closes it
-			t.Fatalf("records: got %s, want no tombstone", page)
-		}
-		ctx := brokertest.Bounded(t)
-		table, err := through.OpenTable(ctx, brokertest.StreamOf("s"), client.TableConfig{})
-		testkit.Must(t, err)
-		defer table.Close()
-		if err := table.WaitSynced(ctx); err != nil || table.Len() != 15 {
-			t.Errorf("load: got %d keys and %v, want 15", table.Len(), err)
-		}
-		if got := brokertest.Metric(t, relay, "felix_view_misses_total"); got != 0 {
-			t.Errorf("private scans: got %v, want 0", got)
-		}
-	})
+	for name, chain := range map[string][]string{"one relay": {"near"}, "two relays": {"near", "far"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) {
+				s := newHTTPSite(t, brokertest.WithHTTP)
+				relay := s.core
+				for _, name := range chain {
+					relay = s.c.AddRelay(name, []*simcluster.Node{relay}, withShortBackfill).Start()
+				}
+				through := relay.Client()
+				s.createForgetful()
+				s.setKeys(20, 1, "a")
+				s.trimFirstShard(5)
+				brokertest.SubscribeAll(t, through, client.StreamConfig{}) // the relays learn a horizon from before the purge
+				s.deleteKey("k9")
+				s.setKeys(1, 8, "b") // compaction keeps a shard's last record
+				time.Sleep(20 * time.Second)
+				if _, page := s.do("GET", streamURL+"records", ""); strings.Contains(page, `"null"`) { //nolint:bodyclose // do closes it
+					t.Fatalf("records: got %s, want no tombstone", page)
+				}
+				ctx := brokertest.Bounded(t)
+				table, err := through.OpenTable(ctx, brokertest.StreamOf("s"), client.TableConfig{})
+				testkit.Must(t, err)
+				defer table.Close()
+				if err := table.WaitSynced(ctx); err != nil || table.Len() != 15 {
+					t.Errorf("load: got %d keys and %v, want 15", table.Len(), err)
+				}
+				for _, name := range chain {
+					if got := brokertest.Metric(t, s.c.Node(name), "felix_view_misses_total"); got != 0 {
+						t.Errorf("private scans at %s: got %v, want 0", name, got)
+					}
+				}
+			})
+		})
+	}
 }

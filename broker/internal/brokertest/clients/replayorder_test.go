@@ -99,8 +99,7 @@ func TestReplayContinuesIfAShardLosesItsRemainingRecords(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("core").Start()
+		s := newHTTPSite(t)
 		s.create("Durable", 1)
 		s.growTo(2)
 		for range 20 {
@@ -174,9 +173,7 @@ func TestReplayOnAStandbyReportsRecordsThatWereRemovedBelowATail(t *testing.T) {
 func TestReplayOnALaggingStandbyMergesTheRecordsThatItAwaits(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
-		s.at = s.core
+		s := newHTTPSite(t, brokertest.WithHTTP)
 		source := s.addSource("Durable")
 		source.growTo(2)
 		s.createStandbyOf(source, "Durable")

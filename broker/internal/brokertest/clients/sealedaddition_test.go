@@ -110,8 +110,7 @@ func TestInterruptedAdditionNeedsNoCommand(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-				s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
+				s := newHTTPSite(t, brokertest.WithHTTP)
 				s.create(c.durability, 1)
 				s.interruptAddition(c.intent, s.core)
 				s.core.PowerOff()

@@ -205,9 +205,7 @@ func TestDemotionIsRepeatableAndCanBeUndone(t *testing.T) {
 func TestRestoredStandbyIsWritable(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
-		s.at = s.core
+		s := newHTTPSite(t, brokertest.WithHTTP)
 		source := s.addSource("Durable")
 		source.publish("a")
 		s.createStandbyOf(source, "Durable")

@@ -44,8 +44,7 @@ func TestSubscribeAllContinuesAfterDataLoss(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-				s.core = s.c.AddStandalone("core").Start()
+				s := newHTTPSite(t)
 				s.create("Durable", 2)
 				s.fillShards(strings.Repeat("x", 16<<10), tt.before...)
 				// The small window leaves most of the history on the broker.

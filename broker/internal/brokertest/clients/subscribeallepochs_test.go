@@ -91,8 +91,7 @@ func TestSubscribeAllFindsAKeyInAChosenShard(t *testing.T) {
 func TestSubscribeAllFollowsAKeyIntoARecreatedStream(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("core").Start()
+		s := newHTTPSite(t)
 		s.create("Durable", 4)
 		cfg := keyedFrom(client.Latest(), "cy")
 		cfg.SkipLost = true

@@ -54,9 +54,7 @@ func (l *slowLink) openSocket(s *httpSite) *wstest.Client {
 // withLargeRecords runs a test against a broker whose stream s has n records of the given size.
 func withLargeRecords(t *testing.T, n, size int, test func(*testing.T, *httpSite), change ...func(*broker.Config)) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
-		s.core = s.c.AddStandalone("core", append([]func(*broker.Config){brokertest.WithHTTP}, change...)...).Start()
-		s.at = s.core
+		s := newHTTPSite(t, append([]func(*broker.Config){brokertest.WithHTTP}, change...)...)
 		s.c.Net.SetTCPWindow(64 << 10)
 		s.create("Durable", 1)
 		c := s.core.Client()
