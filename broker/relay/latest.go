@@ -32,7 +32,7 @@ func (sh *shard) PrepareLatest(ctx context.Context, start wire.Start, keys wire.
 		return stream.Prepared{}, sh.stream.relay.clientError(err)
 	}
 	if start.Kind == wire.StartEarliest {
-		if err := sh.startConfirmations.Do(ctx, sh.confirmStart); err != nil {
+		if err := sh.refreshOldest(ctx); err != nil {
 			return stream.Prepared{}, sh.stream.relay.clientError(err)
 		}
 		at.Offset = sh.oldest.Load()
@@ -51,18 +51,6 @@ func (sh *shard) confirmEnd(ctx context.Context) error {
 		sh.observeMark(b.End)
 	}
 	return err
-}
-
-// confirmStart updates the oldest offset and the fed shard's horizon. refreshOldest learns no horizon once offset 0 is gone.
-func (sh *shard) confirmStart(ctx context.Context) error {
-	// The filter only keeps upstream from sending many records.
-	h, err := sh.openHistory(ctx, historyRequest{start: wire.Start{Kind: wire.StartEarliest}, keys: client.Keys("")})
-	if err != nil {
-		return err
-	}
-	defer h.close()
-	sh.oldest.Store(max(sh.oldest.Load(), h.sub.StartOffset()))
-	return nil
 }
 
 // ReadLatest implements stream.LatestHistory.

@@ -65,7 +65,8 @@ func (sh *shard) runOldestChecks() {
 	}
 }
 
-// readOldest returns upstream's oldest offset, or 0 if upstream is too old to report it.
+// readOldest returns upstream's oldest offset, or 0 if upstream is too old to report it. It also adopts upstream's horizon.
+// A relay forwards the reads, so both are the leader's.
 func (sh *shard) readOldest() (uint64, error) {
 	r := sh.stream.relay
 	ctx, cancel := context.WithTimeout(r.ctx, oldestTimeout)
@@ -74,17 +75,22 @@ func (sh *shard) readOldest() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	var horizon client.Horizon
-	_, next, err := c.Read(ctx, upstreamName(sh.stream.Name), client.ReadConfig{Shard: sh.index, End: 1, Horizon: &horizon})
-	sh.fed.AdoptHorizon(horizon)
-	if err == nil && next > 1 { // only control records were removed
-		return next, nil
+	for from := uint64(0); ; {
+		var horizon client.Horizon
+		_, next, err := c.Read(ctx, upstreamName(sh.stream.Name), client.ReadConfig{Shard: sh.index, From: from, End: from + 1, Horizon: &horizon})
+		sh.fed.AdoptHorizon(horizon)
+		switch e, outside := errors.AsType[*client.CursorError](err); {
+		case err == nil && next > from+1: // only control records were removed
+			return next, nil
+		case isUnsupported(err):
+			return 0, nil
+		case !outside || e.Reason != wire.CursorTooOld || e.Available <= from:
+			return from, err
+		default:
+			from = e.Available
+		}
+		if d := sh.stream.details.Load(); d == nil || !d.Compacted { // otherwise read again, because an error has no horizon
+			return from, nil
+		}
 	}
-	if e, ok := errors.AsType[*client.CursorError](err); ok && e.Reason == wire.CursorTooOld {
-		return e.Available, nil
-	}
-	if isUnsupported(err) {
-		return 0, nil
-	}
-	return 0, err
 }

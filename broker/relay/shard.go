@@ -21,7 +21,7 @@ type shard struct {
 	fed       *stream.Shard
 	forwarder *client.Forwarder
 
-	startConfirmations, endConfirmations *sharedcall.Group // share the calls of confirmStart and confirmEnd
+	endConfirmations *sharedcall.Group // shares the calls of confirmEnd
 
 	openedAt        time.Time
 	lastUsed        atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after openedAt
