@@ -34,7 +34,7 @@ var auditActions = map[string]string{
 	"DELETE /v1/cluster/brokers/{node}/subscriptions/{id}": "subscription.end",
 
 	"POST " + revocationsPath:            "token.revoke",
-	"DELETE " + revocationsPath:          "token.lift",
+	"POST " + revocationsPath + "/lift":  "token.lift",
 	"POST " + revocationsPath + "/merge": "token.merge_revocations",
 
 	"POST /v1/restores": "restore.begin",

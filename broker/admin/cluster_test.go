@@ -71,7 +71,7 @@ func newClusterTestServer(t *testing.T) (*testServer, *fakeCluster) {
 	}}
 	return newTestServer(t, func(c *Config) {
 		c.Cluster, c.Consistency, c.Backups, c.Upgrades = f, f, echoBackups{}, &fakeUpgrades{}
-		c.Placement, c.GroupManager = f, fakeGroups{}
+		c.Placement, c.GroupManager, c.Revocations = f, fakeGroups{}, newFakeRevocations(t)
 	}), f
 }
 

@@ -88,6 +88,7 @@ var bodyTypes = []reflect.Type{
 	reflect.TypeFor[Rebalance](), reflect.TypeFor[PinRequest](), reflect.TypeFor[LogBounds](),
 	reflect.TypeFor[StandbyRequest](), reflect.TypeFor[StandbyUpdate](), reflect.TypeFor[DemoteRequest](), reflect.TypeFor[Demoted](), reflect.TypeFor[PromoteRequest](),
 	reflect.TypeFor[GroupConfig](), reflect.TypeFor[GroupSettings](), reflect.TypeFor[DeadLetterList](), reflect.TypeFor[StateProgress](),
+	reflect.TypeFor[RevokeRequest](), reflect.TypeFor[LiftRequest](), reflect.TypeFor[RevocationResult](), reflect.TypeFor[RevocationList](),
 }
 
 func readOpenAPI(t *testing.T) openAPI {

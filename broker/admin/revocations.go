@@ -27,10 +27,10 @@ type Revocations interface {
 
 func (s *Server) revocationRoutes(mux router) {
 	mux.Handle(revocationsPath, s.byMethod(map[string]handler{
-		http.MethodGet:    s.authenticated(s.listRevocations),
-		http.MethodPost:   s.authenticated(s.revoke),
-		http.MethodDelete: s.authenticated(s.liftRevocation),
+		http.MethodGet:  s.authenticated(s.listRevocations),
+		http.MethodPost: s.authenticated(s.revoke),
 	}))
+	mux.Handle(revocationsPath+"/lift", s.byMethod(map[string]handler{http.MethodPost: s.authenticated(s.liftRevocation)}))
 	mux.Handle(revocationsPath+"/merge", s.byMethod(map[string]handler{http.MethodPost: s.authenticated(s.mergeRevocations)}))
 }
 
@@ -94,8 +94,13 @@ func (s *Server) revoke(w http.ResponseWriter, r *http.Request, p Principal) err
 }
 
 func (s *Server) liftRevocation(w http.ResponseWriter, r *http.Request, p Principal) error {
-	tenant, subject := r.URL.Query().Get("tenant"), r.URL.Query().Get("subject")
-	return s.changeRevocation(w, r, p, tenant, subject, func() (RevocationResult, error) { return s.cfg.Revocations.Lift(r.Context(), tenant, subject) })
+	var req LiftRequest
+	if err := readJSON(r, &req); err != nil {
+		return err
+	}
+	return s.changeRevocation(w, r, p, req.Tenant, req.Subject, func() (RevocationResult, error) {
+		return s.cfg.Revocations.Lift(r.Context(), req.Tenant, req.Subject)
+	})
 }
 
 func (s *Server) changeRevocation(w http.ResponseWriter, r *http.Request, p Principal, tenant, subject string, change func() (RevocationResult, error)) error {
@@ -110,6 +115,9 @@ func (s *Server) changeRevocation(w http.ResponseWriter, r *http.Request, p Prin
 	if err != nil {
 		return err
 	}
+	if cutoff := result.Revocation.Cutoff; !cutoff.IsZero() {
+		auditOf(r.Context()).Settings.Add("stored_cutoff", cutoff.Format(time.RFC3339Nano))
+	}
 	writeJSON(w, http.StatusOK, result)
 	return nil
 }
@@ -122,8 +130,15 @@ func (s *Server) mergeRevocations(w http.ResponseWriter, r *http.Request, p Prin
 	if n := len(list.Revocations); n == 0 || n > revocationsPerPage {
 		return invalidRequest("revocations has %d entries: want 1 to %d", n, revocationsPerPage)
 	}
+	line := auditOf(r.Context())
+	line.Object = "revocations"
 	for i := range list.Revocations {
 		e := &list.Revocations[i]
+		if e.Cutoff.IsZero() {
+			line.Settings.Add("ended", e.Tenant+"/"+e.Subject)
+		} else {
+			line.Settings.Add("revoked", e.Tenant+"/"+e.Subject)
+		}
 		if err := checkRevocationTarget(e.Tenant, e.Subject); err != nil {
 			return err
 		}

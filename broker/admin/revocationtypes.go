@@ -45,6 +45,14 @@ type RevokeRequest struct {
 	Keep Duration `json:"keep,omitzero"`
 }
 
+// LiftRequest lifts a subject's revocation.
+type LiftRequest struct {
+	// Tenant of the tokens.
+	Tenant string `json:"tenant"`
+	// Subject of the tokens.
+	Subject string `json:"subject"`
+}
+
 // RevocationResult reports a stored revocation or lift.
 type RevocationResult struct {
 	// The subject's entry after the change.
@@ -91,7 +99,7 @@ func (c *Client) Revoke(ctx context.Context, req RevokeRequest) (r RevocationRes
 
 // LiftRevocation accepts a subject's tokens again. It fails with CodeNotFound if the subject was never revoked.
 func (c *Client) LiftRevocation(ctx context.Context, tenant, subject string) (r RevocationResult, err error) {
-	_, err = c.do(ctx, http.MethodDelete, revocationsPath, url.Values{"tenant": {tenant}, "subject": {subject}}, nil, &r)
+	_, err = c.do(ctx, http.MethodPost, revocationsPath+"/lift", nil, LiftRequest{tenant, subject}, &r)
 	return r, err
 }
 

@@ -59,6 +59,7 @@ func TestCommandsGolden(t *testing.T) {
 	maps.Copy(seen, golden(t, "testdata/commands-finalize-v1.jsonl", 1, []Command{Finalize{Version: 7}}))
 	maps.Copy(seen, golden(t, "testdata/commands-v7.jsonl", 7, everyRebalancingCommand()))
 	maps.Copy(seen, golden(t, "testdata/commands-kafka-v1.jsonl", 1, []Command{StoreKafkaGroups{[]KafkaGroup{kafkaGroup("t", 1, 3), kafkaGroup("t", 2, 0)}}}))
+	maps.Copy(seen, golden(t, "testdata/commands-v9-revocations.jsonl", 9, []Command{sampleRevocations()}))
 	maps.Copy(seen, golden(t, "testdata/commands-v9-cordon.jsonl", 9, []Command{CordonBroker{Node: "n1"}}))
 	if len(seen) != len(commandDecoders) {
 		t.Errorf("%d of %d commands are in the golden file", len(seen), len(commandDecoders))
@@ -70,6 +71,7 @@ func TestCommandsGoldenOfVersion2(t *testing.T) {
 	seen := golden(t, "testdata/commands-v2.jsonl", 2, everyLaterCommand())
 	maps.Copy(seen, golden(t, "testdata/commands-v7.jsonl", 7, everyRebalancingCommand()))
 	maps.Copy(seen, golden(t, "testdata/commands-finalize-v8.jsonl", 8, []Command{Finalize{Version: 8, CompactTopics: true}}))
+	maps.Copy(seen, golden(t, "testdata/commands-v9-revocations.jsonl", 9, []Command{sampleRevocations()}))
 	maps.Copy(seen, golden(t, "testdata/commands-v9-cordon.jsonl", 9, []Command{CordonBroker{Node: "n1"}}))
 	if len(seen) != len(latestVersions) {
 		t.Errorf("%d of %d commands are in the golden file", len(seen), len(latestVersions))

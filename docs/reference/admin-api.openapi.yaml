@@ -929,6 +929,84 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/DeadLetterList'}
         default: {$ref: '#/components/responses/Error'}
+  /v1/revocations:
+    get:
+      operationId: listRevocations
+      summary: List revoked subjects
+      parameters:
+        - name: tenant
+          in: query
+          description: Select one tenant. Defaults to every tenant whose list the caller may read.
+          schema: {type: string}
+        - name: lifted
+          in: query
+          description: Include the entries that record a lift or an expiry, which a copy of the list needs.
+          schema: {type: boolean, default: false}
+        - name: after
+          in: query
+          description: The `next` of the previous page.
+          schema: {type: string}
+        - name: unless_revision
+          in: query
+          description: Omit all entries if `revision` still has this value.
+          schema: {type: string}
+      responses:
+        '200':
+          description: A page of up to 250 entries.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RevocationList'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: revoke
+      summary: Revoke a subject's tokens
+      description: Requires format version 9. The response waits up to six seconds for brokers and relays to confirm.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RevokeRequest'}
+            example: {tenant: shop, subject: ann, keep: 720h}
+      responses:
+        '200':
+          description: The revocation is stored.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RevocationResult'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/revocations/lift:
+    post:
+      operationId: liftRevocation
+      summary: Accept a subject's tokens again
+      description: Returns `not_found` if the subject was never revoked.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/LiftRequest'}
+            example: {tenant: shop, subject: ann}
+      responses:
+        '200':
+          description: The lift is stored.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RevocationResult'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/revocations/merge:
+    post:
+      operationId: mergeRevocations
+      summary: Merge up to 250 entries from a backup or another cluster
+      description: Each subject keeps its highest cutoff that was not lifted, so the entries can be old.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RevocationList'}
+            example: {revocations: [{tenant: shop, subject: ann, cutoff: '2027-01-01T12:01:00Z', revoked_at: '2027-01-01T12:00:00Z'}]}
+      responses:
+        '204':
+          description: The entries are stored.
+        default: {$ref: '#/components/responses/Error'}
   /v1/subscriptions:
     get:
       operationId: listSubscriptions
@@ -2654,6 +2732,106 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/PinnedShard'
+    Revocation:
+      description: Rejects the tokens of a subject that were issued before a cutoff.
+      type: object
+      properties:
+        tenant:
+          description: Tenant of the tokens. It is empty for the certificates of mirrors, whose subject is felix://mirror.
+          type: string
+        subject:
+          description: Subject of the tokens.
+          type: string
+        cutoff:
+          description: Tokens with an earlier iat claim, or without one, are rejected. Omitted if the revocation was lifted or has expired.
+          type: string
+          format: date-time
+        expires:
+          description: When the revocation ends. Omitted if it lasts until it is lifted.
+          type: string
+          format: date-time
+        revoked_at:
+          description: When the subject was last revoked.
+          type: string
+          format: date-time
+        lifted_through:
+          description: The revoked_at of the latest revocation that was lifted. Copies of it and of earlier ones have no effect.
+          type: string
+          format: date-time
+        expired_through:
+          description: The expires of the latest revocation that has expired. Copies that expire no later have no effect.
+          type: string
+          format: date-time
+        ended_at:
+          description: When a revocation of the subject was last lifted or expired.
+          type: string
+          format: date-time
+    RevokeRequest:
+      description: Revokes a subject. Repeating it only raises the cutoff and the expiry.
+      type: object
+      properties:
+        tenant:
+          description: Tenant of the tokens.
+          type: string
+        subject:
+          description: Subject of the tokens.
+          type: string
+        cutoff:
+          description: Tokens issued before this time are rejected. Defaults to one minute from now, which allows for clock skew.
+          type: string
+          format: date-time
+        keep:
+          description: Time after which the revocation ends. Defaults to never.
+          type: string
+          format: go-duration
+    LiftRequest:
+      description: Lifts a subject's revocation.
+      type: object
+      properties:
+        tenant:
+          description: Tenant of the tokens.
+          type: string
+        subject:
+          description: Subject of the tokens.
+          type: string
+    RevocationResult:
+      description: A stored revocation or lift.
+      type: object
+      properties:
+        revocation:
+          description: The subject's entry after the change.
+          $ref: '#/components/schemas/Revocation'
+        unconfirmed:
+          description: Brokers and connected relays that have not confirmed the change. Repeat the request to check again.
+          type: array
+          items: {$ref: '#/components/schemas/Unconfirmed'}
+    Unconfirmed:
+      description: A broker or relay that may still use an earlier revocation list.
+      type: object
+      properties:
+        kind:
+          description: Either broker or relay.
+          type: string
+        name:
+          description: Node id or address.
+          type: string
+        reason:
+          description: Explanation, whose wording may change between releases.
+          type: string
+    RevocationList:
+      description: A page of revocations, ordered by tenant and subject.
+      type: object
+      properties:
+        revocations:
+          description: The entries.
+          type: array
+          items: {$ref: '#/components/schemas/Revocation'}
+        next:
+          description: Value of the parameter after for the next page. Omitted on the last page.
+          type: string
+        revision:
+          description: Changes whenever an entry of the selected tenants does. Set only in responses.
+          type: string
     FormatVersions:
       description: The state of an upgrade, which can be rolled back while finalized is below supported.
       type: object
