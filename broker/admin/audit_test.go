@@ -78,7 +78,8 @@ func wantLine(t *testing.T, lines []map[string]any, want map[string]any) {
 // Each registered route receives its example from the OpenAPI document.
 func TestEveryChangingRouteIsAudited(t *testing.T) {
 	routes, paths, served := routeRecorder{}, readOpenAPI(t).Paths, map[string]bool{}
-	newAuditedServer(t).api.register(routes)
+	shared := newAuditedServer(t)
+	shared.api.register(routes)
 	for pattern, h := range routes {
 		w, target := httptest.NewRecorder(), pattern
 		h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodOptions, "/", nil))
@@ -96,7 +97,10 @@ func TestEveryChangingRouteIsAudited(t *testing.T) {
 				if method != http.MethodGet && auditActions[route] == "" {
 					t.Error("auditActions must name the route's action, or declare it unaudited")
 				}
-				s, body := newAuditedServer(t), string(op.RequestBody.Content["application/json"].Example)
+				s, body := shared, string(op.RequestBody.Content["application/json"].Example)
+				if method == http.MethodDelete || method == http.MethodPatch { // must not affect the other examples
+					s = newAuditedServer(t)
+				}
 				denied := s.send(t, s.api.Handler(), method, target, s.token("t1", "stream.read:*"), body)
 				lines := s.send(t, s.api.Handler(), method, target, s.administrator(), body)
 				if method == http.MethodGet || auditActions[route] == unaudited {

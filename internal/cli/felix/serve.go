@@ -175,20 +175,25 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 	if err := cfg.Validate(); err != nil {
 		return cfg, &usageError{err}
 	}
-	cfg.Log = a.logger(o)
+	cfg.Log = a.logger(o, cfg.Dev)
 	cfg.Version = a.env.Version
 	return cfg, nil
 }
 
-// logger returns a logger for standard error. By default it writes text to a terminal and JSON otherwise.
-func (a *app) logger(o *serveOptions) *slog.Logger {
+// logger returns a logger for standard error. By default it writes text to a terminal and JSON otherwise. The level
+// applies to audit lines only in development, so that demos can be quiet.
+func (a *app) logger(o *serveOptions, dev bool) *slog.Logger {
 	var level slog.Level
 	_ = level.UnmarshalText([]byte(o.logLevel.value)) // cannot fail: the flag accepts only valid levels
 	options := &slog.HandlerOptions{Level: level}
+	var h slog.Handler = slog.NewJSONHandler(a.env.Stderr, options)
 	if o.logFormat.value == "text" || o.logFormat.value == "auto" && term.IsTerminal(a.env.Stderr) {
-		return slog.New(audit.AtEveryLevel(slog.NewTextHandler(a.env.Stderr, options)))
+		h = slog.NewTextHandler(a.env.Stderr, options)
 	}
-	return slog.New(audit.AtEveryLevel(slog.NewJSONHandler(a.env.Stderr, options)))
+	if !dev {
+		h = audit.AtEveryLevel(h)
+	}
+	return slog.New(h)
 }
 
 func (a *app) serve(ctx context.Context, cfg broker.Config) error {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -195,9 +196,12 @@ func TestForwardedRequestIsAuditedOnce(t *testing.T) {
 }
 
 func TestAuditLinesAreNotRateLimited(t *testing.T) {
-	log := &logRecorder{}
+	log, streams := &logRecorder{}, 1000
+	if testkit.Short(t) {
+		streams = 50
+	}
 	simulateKafka(t, 1, func(t *testing.T, f *kafkaFixture) {
-		const streams = 1000
+		began := time.Now()
 		api, req := f.Node("n1").Admin(), &kmsg.DeleteTopicsRequest{Version: 5}
 		for range streams {
 			f.createStream("s", 1, func(s *admin.StreamSpec) { s.Durability, s.TailBytes = "Memory", 64<<10 })
@@ -205,6 +209,9 @@ func TestAuditLinesAreNotRateLimited(t *testing.T) {
 			req.TopicNames = append(req.TopicNames, "s")
 		}
 		wantCode(t, call[*kmsg.DeleteTopicsResponse](f.login("n1", f.Mint("stream.read:*")), req).Topics[0].ErrorCode, kerr.TopicAuthorizationFailed)
+		if took := time.Since(began); took >= time.Minute {
+			t.Fatalf("the requests took %v of simulated time, want them in one window of the rate limit", took)
+		}
 		if got := len(log.with("audit=true", "action=stream.delete", "subject="+simcluster.Subject, "tenant=dev", "result=ok")); got != streams {
 			t.Errorf("%d deletions gave %d audit lines", streams, got)
 		}
