@@ -275,7 +275,7 @@ func remedy(err error) string {
 	case errors.As(err, &lagged):
 		return continueAdvice(err, lagged.ResumeFrom)
 	case errors.As(err, &lost) && lost.Resumable:
-		if errors.As(err, &refused) && refused.Code == wire.CodeUnauthenticated {
+		if errors.As(err, &refused) && (refused.Code == wire.CodeUnauthenticated || refused.Code == wire.CodeRevoked) {
 			return "renew the token, then " + continueAdvice(err, lost.Position)
 		}
 		return continueAdvice(err, lost.Position)
@@ -287,6 +287,8 @@ func remedy(err error) string {
 		return "raise the limit with 'felix stream update --retain-bytes'"
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return "the request may have taken effect, and repeating a publish may create duplicates"
+	case isRevoked(err):
+		return "get a newer one; an administrator can see the cutoff with 'felix token revocations'"
 	case errors.As(err, &refused) && refused.Retry == wire.RetryFatal:
 		return ""
 	case errors.As(err, &refused) && refused.Code != 0 && errors.Is(refused, client.ErrRetryable):

@@ -7,7 +7,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
-	"felix.dev/felix/internal/text/parse"
+	"felix.dev/felix/internal/text/flagparse"
 )
 
 // recordTimeLayout is RFC 3339 with a fixed width, so that times sort as text.
@@ -85,13 +85,9 @@ func parseHeaders(values []string) ([]client.Header, error) {
 }
 
 func parseSince(text string, now time.Time) (time.Time, error) {
-	if d, err := parse.Duration(text); err == nil && d >= 0 {
-		return now.Add(-d), nil
-	}
-	// RFC 3339 also allows lower case, and a space between the date and the time.
-	t, err := time.Parse(time.RFC3339, strings.Replace(strings.ToUpper(strings.TrimSpace(text)), " ", "T", 1))
+	t, err := flagparse.Time(text, now)
 	if err != nil {
-		return t, usagef("--since %q: expected a duration such as 10m, or an RFC 3339 time such as 2026-01-02T15:04:05Z", text)
+		return t, usagef("--since %q: %w", text, err)
 	}
 	return t, nil
 }

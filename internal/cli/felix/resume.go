@@ -118,7 +118,7 @@ func mayConnectLater(err error, expiredToken bool) bool {
 	switch codeOf(err) {
 	case wire.CodeNotFound:
 		return false
-	case wire.CodeUnauthenticated: // the process that renews a token file may also have been waiting for the network
+	case wire.CodeUnauthenticated, wire.CodeRevoked: // the process that renews a token file may also have been waiting for the network
 		return expiredToken
 	default:
 		return errors.Is(err, client.ErrRetryable)

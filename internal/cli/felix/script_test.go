@@ -43,6 +43,11 @@ func TestScripts(t *testing.T) {
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
+		Setup: func(e *testscript.Env) error { // scripts have no escape sequences
+			e.Setenv("HOSTILE", "\x1b[2J\nrow/../?a=b&tenant=x#%2F\u202e")
+			e.Setenv("NOT_UTF8", "a\xff")
+			return nil
+		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits":    exits,
 			"freeport": freePort,

@@ -41,7 +41,8 @@ LAG is the number of committed records not yet sent to the subscriber. BATCHES a
 towards the stream's queue limits, or "-" while the subscriber replays history. Press q or Ctrl-C to leave --watch.
 
 In a cluster, the list covers all brokers. Each broker numbers its own subscriptions, so they are shown as BROKER/ID.
-To end b/42, pass --broker b --end 42.`,
+To end b/42, pass --broker b --end 42. The client can subscribe again at once. To lock a user out, run
+'felix token revoke --subject SUBJECT'. PRINCIPAL shows TENANT/SUBJECT.`,
 		Example: `  felix subs
   felix subs orders --watch
   felix subs --sort dropped -o json
@@ -58,7 +59,7 @@ To end b/42, pass --broker b --end 42.`,
 	f.DurationVar(&o.interval, "interval", time.Second, "refresh interval for --watch")
 	f.BoolVar(&o.local, "local", false, "list only the subscribers of the broker selected by --admin")
 	f.StringVar(&o.broker, "broker", "", "broker of the subscription to --end (default the broker selected by --admin)")
-	f.Uint64Var(&o.end, "end", 0, "end the subscription with this ID")
+	f.Uint64Var(&o.end, "end", 0, "end the subscription with this ID; to keep its user out, see 'felix token revoke'")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.interval < 100*time.Millisecond || o.limit < 0 {
 			return usagef("--interval must be at least 100ms and --limit cannot be negative")

@@ -19,6 +19,9 @@ import (
 // explainAuthError adds a local diagnosis of the token to an authentication error. Brokers log the cause but
 // do not reveal it to unauthenticated clients.
 func explainAuthError(s *settings.Settings, err error) error {
+	if isRevoked(err) {
+		return explainRevocation(s, err)
+	}
 	refused, ok := errors.AsType[*client.Error](err)
 	unknown := ok && refused.Code == wire.CodeUnauthenticated || errors.Is(err, &admin.Error{Code: admin.CodeUnauthenticated})
 	if !unknown {
@@ -31,11 +34,28 @@ func explainAuthError(s *settings.Settings, err error) error {
 	return fmt.Errorf("%w: %s", err, reason)
 }
 
+// isRevoked reports whether the native protocol or the admin API rejected a revoked token or certificate.
+func isRevoked(err error) bool {
+	return codeOf(err) == wire.CodeRevoked || hasAdminReason(err, wire.ReasonRevoked)
+}
+
+// explainRevocation adds the claims by which the configured token was revoked.
+func explainRevocation(s *settings.Settings, err error) error {
+	switch token, parseErr := parseTokenUnverified(s.Token.Value); {
+	case parseErr != nil:
+		return err
+	case token.IssuedAt.IsZero() || token.IssuedAt.After(token.Expires):
+		return fmt.Errorf("%w: the token (%s) of subject %q has no valid iat claim, so it counts as older than every cutoff", err, s.Token.From, token.Subject)
+	default:
+		return fmt.Errorf("%w: the token (%s) of subject %q was issued at %s", err, s.Token.From, token.Subject, token.IssuedAt.UTC().Format(time.RFC3339))
+	}
+}
+
 // explainLateAuthError is explainAuthError for a command that was already connected. It reads the settings again,
 // because the token file may have been renewed since.
 func (a *app) explainLateAuthError(err error) error {
 	e, ok := errors.AsType[*client.Error](err)
-	if !ok || e.Code != wire.CodeUnauthenticated && e.Code != wire.CodeForbidden || a.existingClient != nil {
+	if !ok || e.Code != wire.CodeUnauthenticated && e.Code != wire.CodeRevoked && e.Code != wire.CodeForbidden || a.existingClient != nil {
 		return err
 	}
 	s, resolveErr := a.resolveSettings()

@@ -43,7 +43,8 @@ func (a *app) tokenShow() *cobra.Command {
 		Long: `Show a token's claims. TOKEN is the token itself, @FILE, or - for standard input. It defaults to the token in the
 connection settings (see 'felix context').
 
-The signature is verified only with --jwks. The command then fails if a broker with those keys would reject the token.`,
+The signature is verified only with --jwks. The command then fails if a broker with those keys would reject the token.
+It does not check revocations: compare the issue time (iat) with 'felix token revocations'.`,
 		Example: "  felix token show\n  felix token show @token\n  felix token show \"$TOKEN\" --jwks shop.jwks",
 		Args:    checkArgs(cobra.MaximumNArgs(1)),
 	}

@@ -43,6 +43,15 @@ func (a *app) connectAdmin(ctx context.Context, api *kube.API, b *v1alpha1.Felix
 	return &adminClients{api: api, broker: b, identity: identity, pods: runningPods(b, pods), clients: map[string]*admin.Client{}}, nil
 }
 
+// connectPods lists a FelixBroker's pods, if it may, and calls connectAdmin.
+func (a *app) connectPods(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (*adminClients, error) {
+	pods, err := api.Pods(ctx, b.Name)
+	if err != nil && len(b.Status.Brokers) == 0 {
+		return nil, err // without the pod list or status.brokers, no pod names are known
+	}
+	return a.connectAdmin(ctx, api, b, pods)
+}
+
 // runningPods returns the names of the running pods, ready pods first. If pods is nil, which means that the pods were
 // not listed, it returns the pod names in the FelixBroker's status.
 func runningPods(b *v1alpha1.FelixBroker, pods []corev1.Pod) []string {

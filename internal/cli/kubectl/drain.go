@@ -83,11 +83,7 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 	if err != nil {
 		return err
 	}
-	pods, err := api.Pods(ctx, b.Name)
-	if err != nil && len(b.Status.Brokers) == 0 {
-		return err // without the pod list or status.brokers, no pod names are known
-	}
-	q, err := a.connectAdmin(ctx, api, b, pods)
+	q, err := a.connectPods(ctx, api, b)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,8 @@ func (a *app) mirrorSecretCommand() *cobra.Command {
 		Long: `Print a Secret for spec.mirror.sourceSecret of another FelixBroker. It contains the address of this
 cluster's admin API, its CA and a new client certificate.
 
-The certificate can read all data and demote every stream. To revoke it, rotate the CA.`,
+The certificate can read all data and demote every stream. To revoke it, run
+'kubectl felix token revoke --subject felix://mirror'.`,
 		Example: "  kubectl felix mirror secret --context east | kubectl apply --context west -f -",
 		Args:    argCount(0, 1),
 	}

@@ -69,6 +69,7 @@ func TestCommandsUseDocumentedPermissions(t *testing.T) {
 		{row: "rebalance", args: []string{"rebalance"}, prep: (*testEnv).supportsRebalancing},
 		{row: "move-shard", args: []string{"move-shard", "images", "1", "--to", "felix-2"}, prep: (*testEnv).supportsRebalancing},
 		{row: "finalize", args: []string{"finalize"}, prep: (*testEnv).awaitsFinalization},
+		{row: "token", args: []string{"token", "revoke", "--subject", "ann"}, prep: func(w *testEnv) { w.Brokers.SetRevocation(annRevoked()) }},
 		{row: "pause", args: []string{"pause", "felix"}},
 		{row: "hibernate", args: []string{"hibernate", "felix"}},
 		{row: "recover", args: []string{"recover", "felix"}},

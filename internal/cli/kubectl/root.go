@@ -76,7 +76,7 @@ See docs/reference/kubectl.md for the RBAC permissions that each command needs.`
 	}
 	in("look", a.statusCommand(), a.streamsCommand(), a.topCommand(), a.consoleCommand(), a.logsCommand())
 	in("records", a.pubCommand(), a.subCommand(), a.groupCommand(), a.cacheCommand())
-	in("change", a.backupCommand(), a.mirrorCommand(), a.restartCommand(), a.finalizeCommand(), a.drainCommand(), a.replaceVolumeCommand(), a.transferCommand(),
+	in("change", a.backupCommand(), a.mirrorCommand(), a.tokenCommand(), a.restartCommand(), a.finalizeCommand(), a.drainCommand(), a.replaceVolumeCommand(), a.transferCommand(),
 		a.rebalanceCommand(), a.moveShardCommand(), a.pinCommand(), a.unpinCommand(), a.addGroupsCommand(),
 		a.pauseCommand(), a.resumeCommand(), a.hibernateCommand(), a.wakeCommand())
 	in("trouble", a.recoverCommand(), a.reportCommand())

@@ -26,6 +26,7 @@ type Brokers struct {
 	streams                 []admin.Stream
 	groups                  admin.ConsumerGroupList
 	subscriptions           []admin.Subscription
+	revocation              *admin.RevocationResult // nil if the brokers predate revocation
 	metrics                 []string
 	calls                   []string
 	requestIDs              []string
@@ -207,6 +208,10 @@ func (b *Brokers) serveAdmin(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	if r.URL.Path == "/v1/revocations" {
+		b.serveRevocations(w, r)
+		return
+	}
 	if r.Method != http.MethodGet {
 		if err := b.recordCall(r); err != nil || b.failNextChange {
 			b.failNextChange = false
@@ -237,6 +242,26 @@ func (b *Brokers) serveAdmin(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusOK, admin.SubscriptionList{Subscriptions: b.subscriptions, Total: len(b.subscriptions)})
 	default:
 		w.WriteHeader(http.StatusNotFound)
+	}
+}
+
+// SetRevocation sets the result of every revocation and lift. Its entry is also the only one that the brokers list.
+func (b *Brokers) SetRevocation(r admin.RevocationResult) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.revocation = &r
+}
+
+func (b *Brokers) serveRevocations(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case b.revocation == nil:
+		writeJSON(w, http.StatusNotFound, &admin.Error{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Detail: &admin.Detail{Reason: "unknown_path"}})
+	case r.Method == http.MethodGet:
+		writeJSON(w, http.StatusOK, admin.RevocationList{Revocations: []admin.Revocation{b.revocation.Revocation}})
+	case b.recordCall(r) != nil:
+		w.WriteHeader(http.StatusBadRequest)
+	default:
+		writeJSON(w, http.StatusOK, b.revocation)
 	}
 }
 

@@ -1,0 +1,113 @@
+package clusterops
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/text/term"
+	"felix.dev/felix/internal/text/usertext"
+)
+
+// defaultCutoffDelay is how far after a revocation brokers place its cutoff by default.
+const defaultCutoffDelay = time.Minute
+
+// Text describes the subject's entry after the change. It compares only the broker's times, not the local clock.
+func (c *RevocationChange) Text(e *admin.Revocation) string {
+	who, credentials, issued := fmt.Sprintf("%q in tenant %s", c.Subject, usertext.Escape(c.Tenant)), "tokens", "issued"
+	if c.Subject == MirrorSubject {
+		who, credentials, issued = MirrorSubject, "certificates", "whose validity starts"
+	}
+	switch cutoff := formatCutoff(e.Cutoff); {
+	case e.Cutoff.IsZero():
+		return fmt.Sprintf("%s is no longer revoked: its %s are accepted until they expire", who, credentials)
+	case e.Cutoff.Before(forever):
+		return fmt.Sprintf("revoked %s: %s %s before %s are rejected\n%[2]s %[3]s at or after that time are accepted%[5]s\n%[6]s",
+			who, credentials, issued, cutoff, delayNote(e), c.duration(e))
+	default:
+		return fmt.Sprintf("revoked %s: all of its %s are rejected, including new ones\n%s", who, credentials, c.duration(e))
+	}
+}
+
+func delayNote(e *admin.Revocation) string {
+	if wait := e.Cutoff.Sub(e.RevokedAt).Round(time.Second); wait > 0 {
+		return " (in " + term.Duration(wait) + ")"
+	}
+	return ""
+}
+
+// duration describes how long a revocation lasts, and which of its values come from an earlier one.
+func (c *RevocationChange) duration(e *admin.Revocation) string {
+	lines := []string{"the revocation lasts until it is lifted"}
+	if !e.Expires.IsZero() {
+		lines[0] = "the revocation ends at " + formatTime(e.Expires) + ", after which it rejects nothing"
+	}
+	if c.lift {
+		return lines[0]
+	}
+	requested := c.cutoff
+	if requested.IsZero() {
+		requested = e.RevokedAt.Add(defaultCutoffDelay)
+	}
+	if e.Cutoff.After(requested) {
+		lines = append(lines, "note: the higher cutoff of an earlier revocation still applies; to lower it, lift the revocation and revoke again")
+	}
+	// Brokers truncate times to milliseconds.
+	if c.keep > 0 && (e.Expires.IsZero() || e.Expires.Sub(e.RevokedAt) > c.keep+time.Millisecond) {
+		lines = append(lines, "note: an earlier revocation lasts longer than --keep and still applies; to shorten it, lift the revocation and revoke again")
+	}
+	return strings.Join(lines, "\n")
+}
+
+// Check returns an error unless the change is in effect everywhere. It prints warnings, and the brokers and relays
+// that have not confirmed.
+func (c *RevocationChange) Check(w io.Writer, result *admin.RevocationResult) error {
+	if rest, ok := strings.CutPrefix(c.Subject, c.Tenant+"/"); ok && !c.lift {
+		fmt.Fprintf(w, "warning: the subject begins with the tenant; if you copied it from a list of subscribers, revoke %q instead\n", rest)
+	}
+	if c.lift != result.Revocation.Cutoff.IsZero() {
+		return errors.New("another request changed the subject's revocation at the same time; check the list, and repeat the command if necessary")
+	}
+	if len(result.Unconfirmed) == 0 {
+		return nil
+	}
+	for _, u := range result.Unconfirmed {
+		fmt.Fprintln(w, usertext.Escape(fmt.Sprintf("not confirmed by %s %s: %s", u.Kind, u.Name, u.Reason)))
+	}
+	if c.lift {
+		return errors.New("the lift is stored, but those brokers or relays may still reject the subject; repair them, then repeat the command to check")
+	}
+	// Without --before, a repetition would also revoke the tokens that were issued meanwhile.
+	return fmt.Errorf("the revocation is stored, but those brokers or relays may still accept the subject; "+
+		"repair or stop them, then repeat the command with --before %s to check", formatCutoff(result.Revocation.Cutoff))
+}
+
+// RevocationTable lists revocations in a table that newTable creates.
+func RevocationTable(newTable func(columns ...string) *term.Table, list []admin.Revocation) *term.Table {
+	t := newTable("TENANT", "SUBJECT", "ISSUED-BEFORE", "REVOKED", "ENDS")
+	for i := range list {
+		e := &list[i]
+		tenant, ends := e.Tenant, "never"
+		if tenant == "" {
+			tenant = "-"
+		}
+		if !e.Expires.IsZero() {
+			ends = formatTime(e.Expires)
+		}
+		t.Row(tenant, e.Subject, formatCutoff(e.Cutoff), formatTime(e.RevokedAt), ends)
+	}
+	return t
+}
+
+// formatCutoff returns the first accepted issue time. It rounds up, because tokens have whole seconds.
+func formatCutoff(cutoff time.Time) string {
+	if !cutoff.Before(forever) {
+		return "forever"
+	}
+	return formatTime(cutoff.Add(time.Second - 1))
+}
+
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
