@@ -38,12 +38,12 @@ func TestRevokeSelectsTenantOfIssuer(t *testing.T) {
 	w.fails("several tenants: hr, sales", "token", "revoke", "--subject", "ann")
 	w.ok("token", "revoke", "--subject", "felix://mirror")
 	w.Brokers.SetRevocation(admin.RevocationResult{})
-	w.ok("token", "lift", "--subject", "a&b", "--tenant", "hr")
+	w.ok("token", "lift", "--subject", "bob", "--tenant", "hr")
 	want := []string{
 		`POST /v1/revocations {"subject":"ann","tenant":"shop"}`,
 		`POST /v1/revocations {"cutoff":"9999-12-31T23:59:59Z","subject":"ann","tenant":"sales"}`,
 		`POST /v1/revocations {"subject":"felix://mirror","tenant":""}`,
-		`DELETE /v1/revocations?subject=a%26b&tenant=hr null`,
+		`POST /v1/revocations/lift {"subject":"bob","tenant":"hr"}`,
 	}
 	if d := cmp.Diff(want, w.Brokers.Calls()); d != "" {
 		t.Errorf("requests (-want +got)\n%s", d)

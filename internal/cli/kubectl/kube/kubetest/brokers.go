@@ -208,7 +208,7 @@ func (b *Brokers) serveAdmin(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	if r.URL.Path == "/v1/revocations" {
+	if strings.HasPrefix(r.URL.Path, "/v1/revocations") {
 		b.serveRevocations(w, r)
 		return
 	}
