@@ -187,6 +187,26 @@ func TestUnavailableShardPostponesOnlyThePurge(t *testing.T) {
 	})
 }
 
+// The new leader has appended nothing to shard 1, so that shard still lacks its generation-start record.
+func TestTombstonesExpireWhileAnotherShardIsIdleAfterALeaderChange(t *testing.T) {
+	testkit.Long(t)
+	simulateSpreadTable(t, 3, admin.StreamSpec{Durability: "Quorum", Shards: 2}, func(t *testing.T, s *spreadTable) {
+		s.write(1, "a=1 b=1")
+		idle := s.describe().Shards[1]
+		next := s.Members()[0]
+		if next.Name == idle.Leader {
+			next = s.Members()[1]
+		}
+		testkit.Must(t, s.entry.Admin().PinLeader(brokertest.Bounded(t), idle.Group, next.Name, ""))
+		time.Sleep(5 * time.Second)
+		if got := s.describe().Shards[1]; got.Leader != next.Name || got.NextOffset != idle.NextOffset {
+			t.Fatalf("move the leader: got %+v, want the leader %s and the next offset %d", got, next.Name, idle.NextOffset)
+		}
+		s.write(0, "a c end=1")
+		s.wantAfter(2*untilPurged, "s", 0, "a end=1")
+	})
+}
+
 func TestTombstoneStaysForAValueInFlight(t *testing.T) {
 	testkit.Long(t)
 	simulateSpreadTable(t, 3, admin.StreamSpec{Durability: "Durable", Shards: 2}, func(t *testing.T, s *spreadTable) {
