@@ -152,8 +152,8 @@ func (k *keyOrder) drawEvents() (events []func()) {
 	add(k.trim, stored && k.oneIn(4))
 	add(k.burst, stored && k.spec.Retention.MaxBytes == 0 && k.oneIn(4))
 	add(k.lag, len(k.servers) > 1 && k.oneIn(2))
-	// A run has only one of these, because a shard that is added to the copy of a restored stream reports a needless gap.
-	add(pick(k.run, k.restore, k.promote), stored && k.oneIn(2))
+	add(k.restore, stored && k.oneIn(4))
+	add(k.promote, stored && k.oneIn(4))
 	add(func() {}, len(events) == 0)
 	return events
 }

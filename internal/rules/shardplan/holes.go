@@ -37,7 +37,7 @@ func FirstRemoved(d *wire.StreamDetails, first uint64) uint64 {
 	if copied := d != nil && d.GroupIncarnation != "" && d.GroupIncarnation != d.Incarnation; !copied {
 		return first
 	}
-	return offsetgap.LatestEnd(first) // a shard that is added after a restore begins at the end of a gap
+	return offsetgap.LatestEnd(first) // a shard that is added after a restore or a promotion begins at the end of a gap
 }
 
 // firstSuccessor returns the first offset of a shard that can follow a delivered record of its key in another shard, or

@@ -222,3 +222,17 @@ func TestShardAddedAfterARestoreHasNoHole(t *testing.T) {
 		s.wantKeyReplay(key, 0, "01", 0)
 	})
 }
+
+func TestShardAddedToThePromotedCopyOfARestoredStreamHasNoHole(t *testing.T) {
+	eachHTTPSite(t, func(_ *testing.T, s *httpSite) {
+		source, key := s.addSource("Durable"), keyVisiting(map[uint32]uint32{2: 1})
+		source.postNumbers(key, 0, 1, 1)
+		source.restoreUpTo(1)
+		source.postNumbers(key, 1, 2, 1)
+		s.createStandbyOf(source, "Durable")
+		s.switchFrom(source)
+		s.growTo(2)
+		s.postNumbers(key, 2, 3, 1)
+		s.wantKeyReplay(key, 0, "012", 0)
+	})
+}

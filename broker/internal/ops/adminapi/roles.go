@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/rules/offsetgap"
 )
 
 // A role changes first in the catalog, where the epoch orders competing requests, and then in each shard's log. Only the
@@ -247,7 +248,9 @@ func (a Backups) finishPromotion(ctx context.Context, e *catalog.Entry, highest 
 		return nil, err
 	}
 	if end := slices.Max(append(ends, resume)); end >= seglog.MinGapEnd {
-		resume = end // an earlier gap may stand for whole shards, whose offsets added shards must not reuse
+		// An earlier gap may stand for whole shards, whose offsets added shards must not reuse. Subscribers take the offsets
+		// between the latest end of a gap and a shard's first offset for removed records, so there must be none.
+		resume = offsetgap.LatestEnd(end + offsetgap.Unit - 1)
 	}
 	return a.stepCatalog(ctx, e, catalog.MirrorStep{Action: catalog.FinishPromotion, Epoch: e.Mirror.Epoch, Resume: resume})
 }
