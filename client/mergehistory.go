@@ -21,6 +21,7 @@ type ShardBatch struct {
 // MergeHistory reads subscriptions up to their live offsets, and yields each key's older records first even if added
 // shards moved the key. Pass a filtered subscription with SubscribeConfig.Metadata for each shard, in the order of the
 // shards, or only one. They remain usable for the later records. An error ends the iteration, and its batch names the shard.
+// The Position of a waiting subscription advances past skipped offsets to its next record.
 // A shard's history ends early if its subscription continues in a recreated stream. LatestPerKey is an error.
 //
 // Prefer SubscribeAll, which also orders new records, and uses sealed epochs instead of clocks.
@@ -83,6 +84,7 @@ func (s *Subscription) nextMerged(ctx context.Context, m *shardplan.Merge) ([]Ev
 	if s.cursor += len(events); len(events) > 0 {
 		s.advancePosition(&events[len(events)-1])
 	}
+	s.position.Store(positionBefore(s.events[s.cursor:], s.Position()))
 	return events, nil
 }
 

@@ -183,7 +183,7 @@ func (a *StreamSubscription) await(ctx context.Context, n int, use func(*shardRe
 }
 
 // Positions returns the offset at which each shard continues. Pass it in StreamConfig.Positions to resume later.
-// A shard that has not been opened can have the offset 0.
+// A shard that has not been opened can have the offset 0. One of several can advance past skipped offsets without an event.
 // If the subscription continues in a recreated stream, offsets can decrease, and shards that the stream lacks are omitted.
 func (a *StreamSubscription) Positions() []uint64 {
 	a.mu.Lock()

@@ -113,6 +113,16 @@ func (r *shardReader) reached(end uint64) bool {
 	return r.position >= end || len(r.pending) > 0 && r.pending[0].Offset >= end
 }
 
+// positionBefore moves a position past the skipped offsets before a shard's pending events, but not past a gap that the
+// first one must report. Other shards deliver records meanwhile, and a less compacted replica can have older records of
+// their keys at those offsets.
+func positionBefore(pending []Event, position uint64) uint64 {
+	if len(pending) == 0 || pending[0].Gap > 0 && pending[0].Offset > position+pending[0].Skipped {
+		return position
+	}
+	return max(position, pending[0].Offset)
+}
+
 // settle reports r's progress to the plan, and stops r if the plan no longer needs it.
 func (a *StreamSubscription) settle(r *shardReader) {
 	if !r.open || !a.plans(r) {
@@ -124,7 +134,9 @@ func (a *StreamSubscription) settle(r *shardReader) {
 	for end := a.awaited(r); end > 0 && a.pass(r, end); end = a.awaited(r) {
 		clear(a.limits)
 	}
-	a.plan.Advance(r.shard, r.position)
+	if a.plan.Advance(r.shard, r.position); a.plan.Shards() > 1 {
+		a.plan.Advance(r.shard, positionBefore(r.pending, r.position))
+	}
 	r.synced = r.synced || a.finishedStored(r)
 	r.held = r.held || a.cfg.NoReconnect && !a.cfg.LatestPerKey && len(r.pending) > 0 && (a.merge != nil && a.cfg.Keys.IsZero() || len(a.due(r, 1)) == 0)
 	if a.plan.Done(r.shard) {
@@ -243,10 +255,12 @@ func (a *StreamSubscription) nextStored(n int) (*shardReader, []Event) {
 	return nil, nil
 }
 
+// finishedRound reports whether r has returned its records below end. A seal does not suffice, because it can leave the
+// position before compacted records.
 func (a *StreamSubscription) finishedRound(r *shardReader, end uint64) bool {
 	if end == shardplan.Open {
 		return a.finishedStored(r)
 	}
 	awaited := a.awaited(r)
-	return awaited == 0 || awaited > end
+	return (awaited == 0 || awaited > end) && r.reached(min(end, r.storedEnd))
 }

@@ -69,10 +69,8 @@ type server struct {
 func (k *keyOrder) connect(n *simcluster.Node) *server {
 	dial := k.c.Net.Host(simcluster.ClientHost).DialContext
 	s := &server{
-		Node: n,
-		// TCP is cheaper than QUIC. Only tables have a zone: a replay that resumes on a less compacted replica can deliver a
-		// key's superseded record after a newer one from another shard.
-		native: n.Client(func(cfg *client.Config) { cfg.Transport, cfg.Zone = client.TransportTCP, "" }),
+		Node:   n,
+		native: n.Client(func(cfg *client.Config) { cfg.Transport = client.TransportTCP }), // cheaper than QUIC
 		http:   keymodel.Endpoint{Addr: n.Config.HTTP.Listen, Tenant: simcluster.Tenant, Token: k.c.Token, Stream: clientName(tableStream), Dial: dial},
 		kafka: &kafkatest.Client{User: simcluster.Tenant, Token: k.c.Token, Dial: func(ctx context.Context) (net.Conn, error) {
 			return dial(ctx, "tcp", n.Config.Kafka.Listen)

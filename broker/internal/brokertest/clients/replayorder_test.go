@@ -193,3 +193,90 @@ func TestReplayOnALaggingStandbyMergesTheRecordsThatItAwaits(t *testing.T) {
 		resumed.expect(t, 3, 8)
 	})
 }
+
+// compactAfterCopy makes s a standby with every record of source, and then lets only source compact them.
+func (s *httpSite) compactAfterCopy(source *httpSite) {
+	s.t.Helper()
+	s.createStandbyOf(source, "Durable")
+	for shard := range source.streamInfo().Spec.Shards {
+		s.copyFrom(source, shard)
+	}
+	_, err := source.core.Admin().UpdateStream(s.t.Context(), brokertest.Named("s"), admin.StreamChange{Compaction: new(brokertest.EagerCompaction())})
+	testkit.Must(s.t, err)
+	time.Sleep(time.Minute)
+}
+
+// The writes 1 and 3 of a key are in one shard, so compaction removes 1. A replay that has delivered 2 must stay past it.
+func TestReplayResumesInOrderOnALessCompactedCopy(t *testing.T) {
+	t.Parallel()
+	for name, write := range map[string]func(source *httpSite){
+		"chosen shards": func(source *httpSite) {
+			source.growTo(2)
+			source.produceInTurn(1, 0, 1, 0)
+		},
+		"successor arrives long after the seal": func(source *httpSite) {
+			source.growTo(2)
+			source.produceInTurn(1, 0, 1)
+			source.growTo(3)
+			fieldtest.Produce(source.t, source.core.Client(), brokertest.StreamOf("s"), 0, "k", fmt.Sprintf("%-*d", 200<<10, 3))
+		},
+		"routed key returns": func(source *httpSite) {
+			for n := 1; n <= 3; n++ {
+				source.growTo(uint32(n + 1))
+				source.postNumbers(keyVisiting(map[uint32]uint32{2: 1, 3: 0, 4: 1}), n, n+1, 1)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				s := &httpSite{t: t, c: brokertest.NewCluster(t)}
+				s.core = s.c.AddStandalone("core", brokertest.WithHTTP).Start()
+				s.at = s.core
+				source := s.addSource("Durable")
+				write(source)
+				s.compactAfterCopy(source)
+				s.c.Net.Delay(source.core.Name, simcluster.ClientHost, 10*time.Millisecond, 0)
+
+				cfg, inGo, overHTTP, id := client.StreamConfig{SubscribeConfig: client.SubscribeConfig{Start: client.Earliest()}}, "", "", "earliest"
+				for _, site := range []*httpSite{source, s} {
+					sub := brokertest.SubscribeAll(t, site.at.Client(), cfg)
+					e, err := sub.Next(brokertest.Bounded(t))
+					testkit.Must(t, err)
+					cfg.Checkpoint, inGo = sub.Checkpoint(), inGo+string(e.Payload[:1])
+					got, lastID := site.follow("from", id, 1)
+					id, overHTTP = lastID, overHTTP+strings.TrimSpace(got)
+				}
+				if inGo != "23" || overHTTP != "23" {
+					t.Errorf("read one record at each copy: got %q in Go and %q over HTTP, want 23", inGo, overHTTP)
+				}
+			})
+		})
+	}
+}
+
+func TestMergeHistoryMovesAWaitingShardPastCompactedRecords(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &httpSite{t: t, c: brokertest.NewCluster(t)}
+		s.core = s.c.AddStandalone("core").Start()
+		brokertest.CreateStream(t, s.core, admin.StreamSpec{Name: brokertest.Named("s"), Durability: "Durable", Shards: 2, Compaction: brokertest.EagerCompaction()})
+		s.produceInTurn(1, 0, 1, 0)
+		time.Sleep(time.Minute)
+		c, subs := s.core.Client(), make([]*client.Subscription, 2)
+		for i := range subs {
+			cfg := keyedFrom(client.Earliest(), "k").SubscribeConfig
+			cfg.Shard, cfg.Metadata = uint32(i), true
+			sub, err := c.Subscribe(t.Context(), brokertest.StreamOf("s"), cfg)
+			testkit.Must(t, err)
+			subs[i] = sub
+		}
+		var got []string
+		for batch, err := range c.MergeHistory(brokertest.Bounded(t), brokertest.StreamOf("s"), subs) {
+			testkit.Must(t, err)
+			got = append(got, fmt.Sprintf("%s at %d,%d", batch.Events[0].Payload, subs[0].Position(), subs[1].Position()))
+		}
+		if got, want := strings.Join(got, "; "), "2 at 1,1; 3 at 2,1"; got != want {
+			t.Errorf("merge: got the records and positions %q, want %q", got, want)
+		}
+	})
+}

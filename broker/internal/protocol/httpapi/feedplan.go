@@ -23,12 +23,14 @@ type feedPlan struct {
 	awaitedEpoch uint32         // the newest seal for which awaitLayout was started
 }
 
-// gatedWriter is the shardWriter of a planned response. feedPlan.mu guards its mutable fields.
+// gatedWriter is the shardWriter of a planned response. feedPlan.mu guards seal and closing.
 type gatedWriter struct {
 	shardWriter
 	sub     *subscription
 	seal    wire.ShardSealed
 	closing bool // whether the subscription was stopped because the plan no longer needs it
+
+	skipped uint64 // the last offset of skipTo; only the feeder uses it
 }
 
 // layoutOf returns a stream's layout. It includes added shards that this broker has failed to open.
@@ -42,6 +44,8 @@ func layoutOf(st *stream.Stream) shardplan.Layout {
 func (w *gatedWriter) Limit(next uint64, seal wire.ShardSealed) (uint64, <-chan struct{}) {
 	f, p, shard := w.follower, w.follower.plan, uint32(w.index)
 	w.turn.reached(next) // the next record can be waiting for a shard with a later turn
+	passed := max(next, seal.Tail)
+	w.skipTo(passed)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.reader.Layout().Outdated(seal.Epoch) && seal.Epoch > p.awaitedEpoch {
@@ -51,7 +55,7 @@ func (w *gatedWriter) Limit(next uint64, seal wire.ShardSealed) (uint64, <-chan 
 	before, _ := p.reader.Awaited(shard)
 	w.seal = seal
 	p.reader.Sealed(shard, seal.Epoch)
-	p.reader.Advance(shard, max(next, seal.Tail))
+	p.reader.Advance(shard, passed)
 	p.settle(w)
 	limit := p.reader.Limit(shard)
 	tail, awaited := p.reader.Awaited(shard)
@@ -68,6 +72,16 @@ func (w *gatedWriter) Limit(next uint64, seal wire.ShardSealed) (uint64, <-chan 
 		p.changed = make(chan struct{})
 	}
 	return limit, p.changed
+}
+
+// skipTo moves the event ids past offsets without a record, before the plan releases other shards. A less compacted
+// replica can have older records of their keys there. Only a Routed stream is certain to have the offset of each tail.
+// With latestPerKey, ranks discard such records instead.
+func (w *gatedWriter) skipTo(offset uint64) {
+	if f := w.follower; offset > max(w.start, w.skipped) && !f.latestPerKey && f.plan.routed() {
+		w.skipped = offset
+		w.out.move(w.index, wire.StartAt(offset))
+	}
 }
 
 // settle applies a feeder's last seal notice to the current layout, and stops the feeder if its shard is finished. The
@@ -95,6 +109,12 @@ func (p *feedPlan) outdated(sealed uint32) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.reader.Layout().Outdated(sealed)
+}
+
+func (p *feedPlan) routed() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.reader.Layout().Routed
 }
 
 func (p *feedPlan) add(w *gatedWriter) {

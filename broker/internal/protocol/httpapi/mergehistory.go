@@ -212,6 +212,9 @@ func (b *backlog) sendAdmitted(m *shardplan.Merge) (err error) {
 		}
 		b.encoded = b.encoded[size:]
 	}
+	if len(b.events) > 0 { // a less compacted replica can have older records of other shards' keys before this one
+		b.out.move(b.index, wire.StartAt(b.events[0].from))
+	}
 	return err
 }
 
