@@ -75,6 +75,7 @@ func (a *Authenticator) objectFor(ctx context.Context, resource string, s auth.S
 type authorizer struct {
 	authenticator *Authenticator
 	user          *user
+	credential    *credential
 }
 
 // verbsOf returns the RBAC verbs that each grant an action, in the order in which they are reviewed.
@@ -110,7 +111,7 @@ func (j *authorizer) JudgeStream(ctx context.Context, action auth.Action, s auth
 	if err != nil || !o.valid() {
 		return auth.Decision{}, err
 	}
-	return j.authenticator.decideAny(ctx, j.user, verbs, resourceOf(action), o.namespace, o.name)
+	return j.decide(ctx, verbs, resourceOf(action), o.namespace, o.name)
 }
 
 // JudgeCluster implements auth.Judge. On the FelixBroker, "get" allows viewing and "manage" also allows changes.
@@ -123,7 +124,7 @@ func (j *authorizer) JudgeCluster(ctx context.Context, change bool) (auth.Decisi
 	if change {
 		verbs = []string{verbManage}
 	}
-	return j.authenticator.decideAny(ctx, j.user, verbs, brokerResource, c.BrokerNamespace, c.Broker)
+	return j.decide(ctx, verbs, brokerResource, c.BrokerNamespace, c.Broker)
 }
 
 // decideAny returns whether any of the verbs is allowed. It starts with a verb that was allowed before, so a user with

@@ -147,8 +147,10 @@ func TestDecisionCacheExpiry(t *testing.T) {
 		u := newUser(authenticationv1.UserInfo{
 			Username: app, UID: "uid of " + app, Groups: []string{"system:serviceaccounts"},
 			Extra: map[string]authenticationv1.ExtraValue{credentialID: {token}, "pod": {"p"}},
-		}, time.Time{})
-		return (&authorizer{w.Authenticator, u}).JudgeStream(t.Context(), auth.StreamPublish, orders)
+		})
+		c := &credential{authenticator: w.Authenticator}
+		c.status.Store(&tokenStatus{})
+		return (&authorizer{w.Authenticator, u, c}).JudgeStream(t.Context(), auth.StreamPublish, orders)
 	}
 	step := func(pass time.Duration, allowed bool, asked int) {
 		t.Helper()

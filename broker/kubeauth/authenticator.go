@@ -28,6 +28,8 @@ type Authenticator struct {
 	// The queues are separate so that invalid tokens, which any client can send, do not delay access reviews, and
 	// so that no flood of new reviews can postpone a revocation.
 	tokenQueue, accessQueue, renewalQueue *reviewQueue
+	// sessionQueue limits the open sessions that wait for the result of a token review.
+	sessionQueue *reviewQueue
 
 	tokens *reviewCache[tokenKey, *user]
 	access *reviewCache[accessKey, struct{}]
@@ -64,6 +66,7 @@ func New(cfg Config) (*Authenticator, error) {
 	}
 	newReviewQueue := func() *reviewQueue { return &reviewQueue{inFlight: make(chan struct{}, cfg.MaxAsking)} }
 	a := &Authenticator{cfg: cfg, tokenQueue: newReviewQueue(), accessQueue: newReviewQueue(), renewalQueue: newReviewQueue()}
+	a.sessionQueue = newReviewQueue()
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	a.tokens = newReviewCache[tokenKey, *user](a, cfg.MaxTokens, a.tokenQueue)
 	a.access = newReviewCache[accessKey, struct{}](a, cfg.MaxDecisions, a.accessQueue)

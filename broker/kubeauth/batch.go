@@ -38,7 +38,7 @@ func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all [
 	}
 	var failed error // the objects may have retained results, so a failure is not final
 	for namespace := range namespaceAllowed {
-		d, err := j.authenticator.decideAny(ctx, j.user, verbs, resource, namespace, "")
+		d, err := j.decide(ctx, verbs, resource, namespace, "")
 		namespaceAllowed[namespace], failed = d.Allowed, cmp.Or(failed, err)
 	}
 	perObject := make(map[objectName]*bool)
@@ -69,7 +69,7 @@ func (j *authorizer) reviewObjects(ctx context.Context, verbs []string, resource
 	g.SetLimit(batchConcurrency)
 	for o, allowed := range perObject {
 		g.Go(func() error {
-			d, err := j.authenticator.decideAny(ctx, j.user, verbs, resource, o.namespace, o.name)
+			d, err := j.decide(ctx, verbs, resource, o.namespace, o.name)
 			*allowed = d.Allowed
 			return err
 		})

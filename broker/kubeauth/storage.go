@@ -3,7 +3,6 @@ package kubeauth
 import (
 	"context"
 	"fmt"
-	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 
@@ -25,7 +24,7 @@ func (j *authorizer) JudgeStorage(ctx context.Context, action auth.Action, s aut
 	if exempt {
 		return "", nil
 	}
-	d, err := a.decideAny(ctx, j.user, []string{verbStore, verbManage}, brokerResource, c.BrokerNamespace, c.Broker)
+	d, err := j.decide(ctx, []string{verbStore, verbManage}, brokerResource, c.BrokerNamespace, c.Broker)
 	if err != nil || d.Allowed {
 		return "", err
 	}
@@ -59,7 +58,7 @@ func (a *Authenticator) exempt(ctx context.Context, namespace string, action aut
 // evicted reports whether the brokers' owner has bound the verb evicted to the group of a namespace's ServiceAccounts.
 // Reviewing the caller instead would let the namespace delegate its exemption to another user.
 func (a *Authenticator) evicted(ctx context.Context, namespace string) (bool, error) {
-	accounts := newUser(authenticationv1.UserInfo{Groups: []string{"system:serviceaccounts:" + namespace}}, time.Time{})
+	accounts := newUser(authenticationv1.UserInfo{Groups: []string{"system:serviceaccounts:" + namespace}})
 	has := func(verb string) (bool, error) {
 		d, err := a.decideAny(ctx, accounts, []string{verb}, brokerResource, a.cfg.BrokerNamespace, a.cfg.Broker)
 		return d.Allowed, err

@@ -23,6 +23,9 @@ type tokenKey [sha256.Size]byte
 // clockSkew is how long a token stays valid after its expiry, in case the broker's clock is ahead of the API server's.
 const clockSkew = 60 * time.Second
 
+// latestExpiry is the end of the year 9999 in Unix seconds. Clamping an expiry to it avoids overflow.
+const latestExpiry = 253402300799
+
 var errNoJWT = errors.New("not a JWT")
 
 // Verify verifies a token that a client presents for a tenant. It accepts any tenant, because access is authorized for
@@ -31,46 +34,39 @@ func (a *Authenticator) Verify(ctx context.Context, tenant, token string) (*auth
 	if tenant == "" {
 		return nil, &auth.Error{Reason: auth.ReasonTenant, Err: errors.New("no tenant specified")}
 	}
-	u, err := a.authenticate(ctx, token)
-	if err != nil {
-		return nil, err
-	}
-	return a.principal(u, tenant), nil
+	return a.authenticate(ctx, tenant, token)
 }
 
 // VerifyBearer verifies a token that is presented without a tenant.
 func (a *Authenticator) VerifyBearer(ctx context.Context, token string) (*auth.Principal, error) {
-	u, err := a.authenticate(ctx, token)
-	if err != nil {
-		return nil, err
-	}
-	return a.principal(u, ""), nil
+	return a.authenticate(ctx, "", token)
 }
 
-func (a *Authenticator) principal(u *user, tenant string) *auth.Principal {
-	p := auth.NewJudged(u.info.Username, tenant, u.namespace, &authorizer{a, u})
-	p.Expires = u.expires
-	if u.expires.IsZero() {
-		return p
-	}
-	return p.WithLifetime(auth.Lifetime{Until: u.expires.Add(clockSkew), Now: a.cfg.Now})
-}
-
-func (a *Authenticator) authenticate(ctx context.Context, token string) (*user, error) {
+func (a *Authenticator) authenticate(ctx context.Context, tenant, token string) (*auth.Principal, error) {
 	expires, err := a.precheck(token)
 	if err != nil {
 		return nil, err
 	}
-	result := a.tokens.get(ctx, sha256.Sum256([]byte(token)), func(ctx context.Context, queue *reviewQueue) reviewResult[*user] {
-		return a.reviewToken(ctx, queue, token, expires)
-	})
+	result := a.tokenResult(ctx, token, expires)
 	switch {
 	case result.err != nil:
 		return nil, undecided(ctx, "token", result.err)
 	case !result.allowed:
 		return nil, &auth.Error{Reason: result.value.rejection, Err: errors.New("rejected by the Kubernetes API server")}
 	}
-	return result.value, nil
+	u, c := result.value, &credential{authenticator: a, token: token, expires: expires}
+	c.status.Store(&tokenStatus{until: result.until})
+	p := auth.NewJudged(u.info.Username, tenant, u.namespace, &authorizer{a, u, c})
+	p.Expires = expires
+	until := cmp.Or(expires, time.Unix(latestExpiry, 0)).Add(clockSkew)
+	return p.WithLifetime(auth.Lifetime{Until: until, Now: a.cfg.Now, KeyTrusted: c.trusted}), nil
+}
+
+// tokenResult returns the cached or reviewed result for a token.
+func (a *Authenticator) tokenResult(ctx context.Context, token string, expires time.Time) reviewResult[*user] {
+	return a.tokens.get(ctx, sha256.Sum256([]byte(token)), func(ctx context.Context, queue *reviewQueue) reviewResult[*user] {
+		return a.reviewToken(ctx, queue, token, expires)
+	})
 }
 
 // precheck rejects a token locally if its unverified claims show that it is invalid. It returns the token's expiry, or
@@ -87,8 +83,7 @@ func (a *Authenticator) precheck(token string) (expires time.Time, err error) {
 	case claims.Expires == nil:
 		return expires, nil
 	}
-	const latest = 253402300799 // the end of the year 9999; clamping avoids overflow
-	expires = time.Unix(int64(max(0, min(*claims.Expires, latest))), 0)
+	expires = time.Unix(int64(max(0, min(*claims.Expires, latestExpiry))), 0)
 	if !a.cfg.Now().Before(expires.Add(clockSkew)) {
 		return expires, &auth.Error{Reason: auth.ReasonExpired}
 	}
@@ -113,14 +108,15 @@ func (a *Authenticator) reviewToken(ctx context.Context, queue *reviewQueue, tok
 	case rejection != "":
 		count.With(metrics.ReviewDenied).Inc()
 		a.cfg.Log.Info("the Kubernetes API server rejected a token", slog.String("reason", string(rejection)), slog.String("detail", status.Error))
-		return reviewResult[*user]{value: &user{rejection: rejection}, until: now.Add(a.cfg.DenyFor)}
+		rejected := &user{rejection: rejection, rejectedAsExpired: strings.Contains(status.Error, "expired")}
+		return reviewResult[*user]{value: rejected, until: now.Add(a.cfg.DenyFor)}
 	}
 	count.With(metrics.ReviewAllowed).Inc()
 	until := now.Add(a.cfg.AllowFor)
 	if end := expires.Add(clockSkew); !expires.IsZero() && end.Before(until) {
 		until = end
 	}
-	u := newUser(status.User, expires)
+	u := newUser(status.User)
 	return reviewResult[*user]{value: u, allowed: true, account: u.account(), until: until, end: expires}
 }
 
@@ -143,15 +139,16 @@ type user struct {
 	info      authenticationv1.UserInfo
 	namespace string // the ServiceAccount's namespace; empty for other users
 	id        [sha256.Size]byte
-	expires   time.Time
 	rejection auth.Reason // why the token was rejected; empty if it was accepted
+
+	rejectedAsExpired bool
 }
 
 // credentialID is the key of the extra user attribute that differs for each token.
 const credentialID = "authentication.kubernetes.io/credential-id"
 
-func newUser(info authenticationv1.UserInfo, expires time.Time) *user {
-	u := &user{info: info, expires: expires}
+func newUser(info authenticationv1.UserInfo) *user {
+	u := &user{info: info}
 	if rest, ok := strings.CutPrefix(info.Username, "system:serviceaccount:"); ok {
 		u.namespace, _, _ = strings.Cut(rest, ":")
 	}

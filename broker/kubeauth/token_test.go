@@ -311,12 +311,14 @@ func TestBrokerLacksReviewPermission(t *testing.T) {
 }
 
 func TestPrincipalExpires(t *testing.T) {
-	now := epoch.Add(clockSkew - time.Second)
-	a := &Authenticator{cfg: Config{Now: func() time.Time { return now }}}
-	p := a.principal(&user{expires: epoch}, "shop")
+	w := newTestEnv(t)
+	unlimited := jwtOf(t, map[string]any{"aud": audience})
+	w.api.set(func() { w.api.users[unlimited] = app })
+	p, lasting := w.principal(w.userToken(app), "shop"), w.principal(unlimited, "shop")
+	w.advance(time.Hour + clockSkew - time.Second)
 	before := p.Ended()
-	now = epoch.Add(clockSkew)
-	if before != "" || p.Ended() != auth.ReasonExpired || a.principal(&user{}, "shop").Ended() != "" {
-		t.Errorf("within the tolerance %q, after it %q", before, p.Ended())
+	w.advance(time.Second)
+	if before != "" || p.Ended() != auth.ReasonExpired || lasting.Ended() != "" {
+		t.Errorf("within the tolerance %q, after it %q, without an expiry %q", before, p.Ended(), lasting.Ended())
 	}
 }

@@ -271,3 +271,40 @@ func refusalOf(m wire.Message) string {
 	}
 	return e.Code + " " + e.Retry
 }
+
+// A token that the API server no longer authenticates loses its access, although its RoleBinding remains.
+func TestDeletedServiceAccountLosesOpenSessions(t *testing.T) {
+	testkit.Long(t)
+	for name, keepExpired := range map[string]bool{"default": false, "keep_expired_sessions": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startKubeAPI(t)
+			n := startNode(t, c.withAuth(time.Millisecond), func(cfg *broker.Config) { cfg.Auth.KeepExpiredSessions = keepExpired })
+			token := kubeToken("dev:app")
+			c.allow(true, "dev:app publish felixstreams dev/demo", "dev:app subscribe felixstreams dev/demo")
+			publisher := n.peer().session(token)
+			if got := publisher.try("demo"); got != "ok" {
+				t.Fatalf("publish: got %s, want ok", got)
+			}
+			pod, err := client.Dial(n.ctx(), client.Config{
+				Addrs: []string{n.broker.Addr().String()}, Tenant: simcluster.Tenant, Token: token, CAFile: n.broker.CAFile(),
+				DialTimeout: testkit.Timeout, IdleTimeout: 30 * time.Second,
+			})
+			testkit.Must(t, err)
+			defer func() { _ = pod.Close() }()
+			sub, err := pod.Subscribe(n.ctx(), brokertest.StreamOf("demo"), client.SubscribeConfig{})
+			testkit.Must(t, err)
+
+			c.set(func() { c.revoked[token] = true })
+			err = n.readToEnd(sub)
+			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeUnauthenticated {
+				t.Errorf("the subscription ended with %v, want unauthenticated", err)
+			}
+			testkit.Eventually(t, "the publisher to be rejected", func() bool {
+				publisher.send("demo", 100)
+				ack, m := publisher.next()
+				return ack != nil && ack.Code.String() == "forbidden" || strings.HasPrefix(refusalOf(m), "unauthenticated")
+			})
+		})
+	}
+}
