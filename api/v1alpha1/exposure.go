@@ -88,22 +88,6 @@ const (
 	ListenerLoadBalancer ListenerType = "LoadBalancer"
 )
 
-// NetworkPolicy configures the NetworkPolicy of a FelixBroker.
-type NetworkPolicy struct {
-	// If true, the operator deletes its NetworkPolicy, so that you can use your own or none. Can be changed.
-	// +optional
-	Disabled bool `json:"disabled,omitempty"`
-
-	// Additional TCP ports to allow from any source, such as 15008 for Istio ambient mode or a sidecar's port. Can be
-	// changed.
-	// +optional
-	// +listType=set
-	// +kubebuilder:validation:MaxItems=16
-	// +kubebuilder:validation:items:Minimum=1
-	// +kubebuilder:validation:items:Maximum=65535
-	AdditionalPorts []int32 `json:"additionalPorts,omitempty"`
-}
-
 // TLS configures certificates and client certificate authentication.
 //
 // +kubebuilder:validation:XValidation:rule="(self.mode == 'CertManager') == has(self.issuerRef)",message="tls.issuerRef is required with mode CertManager and not allowed otherwise"

@@ -256,7 +256,7 @@ type FelixBrokerSpec struct {
 	// +optional
 	AssignedUID bool `json:"assignedUID,omitempty"`
 
-	// Settings of the NetworkPolicy that restricts access to the peer and admin ports. Can be changed.
+	// Settings of the NetworkPolicy that restricts access to the brokers' ports. Can be changed.
 	// +optional
 	NetworkPolicy NetworkPolicy `json:"networkPolicy,omitzero"`
 

@@ -3,7 +3,6 @@ package desired
 import (
 	"cmp"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -98,8 +97,7 @@ func mirrorObjects(b *v1alpha1.FelixBroker, f Facts) (objects []client.Object) {
 		return objects
 	}
 	if !b.Spec.NetworkPolicy.Disabled {
-		rules := []networkingv1.NetworkPolicyIngressRule{ingressRule(corev1.ProtocolTCP, PortHealth)}
-		objects = append(objects, ingressPolicy(b, MirrorName(b), MirrorSelector(b), append(rules, additionalRules(b)...)))
+		objects = append(objects, ingressPolicy(b, MirrorName(b), MirrorSelector(b), append(metricsRules(b, f), additionalRules(b)...)))
 	}
 	if f.PodMonitorKind {
 		objects = append(objects, podMonitor(b, f, MirrorName(b), MirrorSelector(b)))
@@ -123,7 +121,7 @@ func mirrorAccessService(b *v1alpha1.FelixBroker) *corev1.Service {
 // the API server reject the brokers' whole NetworkPolicy.
 func mirrorRanges(b *v1alpha1.FelixBroker) (valid, invalid []string) {
 	for _, text := range cmp.Or(b.Spec.MirrorAccess, &v1alpha1.MirrorAccess{}).SourceRanges {
-		if p, err := netip.ParsePrefix(text); err == nil && p == p.Masked() && !p.Addr().Is4In6() {
+		if p, ok := parseRange(text); ok {
 			valid = append(valid, p.String())
 		} else {
 			invalid = append(invalid, text)

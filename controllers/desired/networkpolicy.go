@@ -11,40 +11,57 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// NetworkPolicy returns the ingress policy of the broker pods. Client ports are open to all sources, because clients may be
-// external. Without a TCP listener, the TCP client port admits only pods that may be relays.
-// The peer port admits only this FelixBroker's pods. The admin port also admits backup Jobs, mirrors and the operator's
-// namespace. The health port exposes no secrets and is open to all sources, because kubelets are not pods and Prometheus
-// may run in any namespace.
+// NetworkPolicy returns the ingress policy of the broker pods. Unless spec.networkPolicy.from lists their sources, the
+// client, HTTP and Kafka ports are open to all sources, because clients may be external. Without a TCP listener, the TCP
+// client port admits only pods that may be relays. The peer port admits only this FelixBroker's pods.
 func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy {
 	own := networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: Selector(b)}}
-	admin := ingressRule(corev1.ProtocolTCP, PortAdmin)
-	if f.OperatorNamespace != "" {
-		admin = ingressRule(corev1.ProtocolTCP, PortAdmin, own, networkingv1.NetworkPolicyPeer{
-			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: f.OperatorNamespace}},
-		})
-		if b.Spec.Backup != nil || b.Spec.Restore != nil {
-			admin.From = append(admin.From, networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: JobSelector(b)}})
-		}
-		admin.From = append(admin.From, mirrorPeers(b)...)
-	}
-	rules := []networkingv1.NetworkPolicyIngressRule{ingressRule(corev1.ProtocolUDP, QUICPort(b))}
+	from := &b.Spec.NetworkPolicy.From
+	rules := sourceRules(corev1.ProtocolUDP, QUICPort(b), from.Client, possibleRelays(b))
 	if slices.ContainsFunc(listeners(b), func(l v1alpha1.Listener) bool { return servesTCP(b, l) }) {
-		rules = append(rules, ingressRule(corev1.ProtocolTCP, QUICPort(b)))
+		rules = append(rules, sourceRules(corev1.ProtocolTCP, QUICPort(b), from.Client, possibleRelays(b))...)
 	} else if !clientPortReserved(b) {
 		rules = append(rules, ingressRule(corev1.ProtocolTCP, QUICPort(b), possibleRelays(b)))
 	}
 	if h := b.Spec.HTTP; h != nil {
-		rules = append(rules, ingressRule(corev1.ProtocolTCP, h.Port))
+		rules = append(rules, sourceRules(corev1.ProtocolTCP, h.Port, from.HTTP)...)
 	}
 	if k := b.Spec.Kafka; k != nil {
-		rules = append(rules, ingressRule(corev1.ProtocolTCP, k.Port))
+		rules = append(rules, sourceRules(corev1.ProtocolTCP, k.Port, from.Kafka)...)
 	}
 	if !b.IsRelay() {
 		rules = append(rules, ingressRule(corev1.ProtocolTCP, PortPeer, own))
 	}
 	rules = append(rules, additionalRules(b)...)
-	return ingressPolicy(b, b.Name, Selector(b), append(rules, admin, ingressRule(corev1.ProtocolTCP, PortHealth)))
+	rules = append(rules, adminRule(b, f, own))
+	return ingressPolicy(b, b.Name, Selector(b), append(rules, metricsRules(b, f)...))
+}
+
+// adminRule admits the brokers, the operator's namespace, backup Jobs, mirrors and the listed sources to the admin port.
+func adminRule(b *v1alpha1.FelixBroker, f Facts, own networkingv1.NetworkPolicyPeer) networkingv1.NetworkPolicyIngressRule {
+	if f.OperatorNamespace == "" {
+		return ingressRule(corev1.ProtocolTCP, PortAdmin)
+	}
+	from := []networkingv1.NetworkPolicyPeer{own, operatorPeer(f)}
+	if b.Spec.Backup != nil || b.Spec.Restore != nil {
+		from = append(from, networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: JobSelector(b)}})
+	}
+	return ingressRule(corev1.ProtocolTCP, PortAdmin, slices.Concat(from, mirrorPeers(b), validPeers(b.Spec.NetworkPolicy.From.Admin))...)
+}
+
+// metricsRules returns the rules of the health port, where the operator reads a mirror's status. By default the port is
+// open, because Prometheus may run in any namespace. A kubelet needs no rule, because a pod's node is always admitted.
+func metricsRules(b *v1alpha1.FelixBroker, f Facts) []networkingv1.NetworkPolicyIngressRule {
+	if f.OperatorNamespace == "" {
+		return sourceRules(corev1.ProtocolTCP, PortHealth, nil)
+	}
+	return sourceRules(corev1.ProtocolTCP, PortHealth, b.Spec.NetworkPolicy.From.Metrics, operatorPeer(f))
+}
+
+func operatorPeer(f Facts) networkingv1.NetworkPolicyPeer {
+	return networkingv1.NetworkPolicyPeer{
+		NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: f.OperatorNamespace}},
+	}
 }
 
 func additionalRules(b *v1alpha1.FelixBroker) (rules []networkingv1.NetworkPolicyIngressRule) {
@@ -66,8 +83,8 @@ func ingressPolicy(b *v1alpha1.FelixBroker, name string, pods map[string]string,
 	}
 }
 
-// possibleRelays selects the pods of all FelixBrokers in b's namespace, which may be relays that prefer TCP for their
-// upstream. Relay pods have no label of their own, and adding one would restart them.
+// possibleRelays selects the pods of all FelixBrokers in b's namespace, which may be relays.
+// Relay pods have no label of their own, and adding one would restart them.
 func possibleRelays(b *v1alpha1.FelixBroker) networkingv1.NetworkPolicyPeer {
 	labels := Selector(b)
 	delete(labels, LabelInstance)

@@ -17,7 +17,7 @@ import (
 // A relay pool whose upstream FelixBroker does not exist has no objects, because its configuration needs the upstream's
 // port. Problems in the spec never cause an error, so an error indicates a bug.
 func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, error) {
-	problems := unsupportedSettings(b)
+	problems := append(unsupportedSettings(b), sourceProblems(b, f)...)
 	if b.IsRelay() && !upstreamKnown(b, f) {
 		return nil, problems, nil
 	}

@@ -51,6 +51,29 @@ subjects:
   - kind: ServiceAccount
     name: {{ $name }}
     namespace: {{ $namespace }}
+{{- $policy := dig $broker "spec" "networkPolicy" dict .Values.brokers | default dict }}
+{{- if and (hasKey ($policy.from | default dict) "client") (not $policy.disabled) }}
+---
+# The broker's own policy admits only the listed clients.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $name }}
+  namespace: {{ $namespace }}
+  labels:
+    {{- include "felix.labels" . | nindent 4 }}
+  annotations:
+    {{- toYaml $hook | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: felix, app.kubernetes.io/instance: {{ quote $broker }}, app.kubernetes.io/component: broker}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{protocol: UDP, port: {{ $port }}}, {protocol: TCP, port: {{ $port }}}]
+      from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/instance: {{ quote .Release.Name }}, app.kubernetes.io/component: test}
+{{- end }}
 {{- if eq $broker $name }}
 ---
 apiVersion: felix.dev/v1alpha1
