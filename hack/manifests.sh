@@ -11,7 +11,7 @@ generator=$(hack/tool.sh controller-gen)
 "$generator" rbac:roleName=felix-operator paths=./cmd/felix-operator output:rbac:dir=config/rbac
 
 cp config/crd/bases/*.yaml charts/felix/files/crds/
-cp config/rbac/role.yaml charts/felix/files/role.yaml
+cp config/rbac/{role,policy}.yaml charts/felix/files/
 
 # hack/apidocs has the templates and exclusions of the CRD reference.
 reference=$(hack/tool.sh crd-ref-docs)

@@ -75,6 +75,8 @@ serviceAccount:
 rbac:
   # Create the operator's roles and bindings.
   create: true
+  # With the roles, create the ValidatingAdmissionPolicies that stop the operator from changing other owners' objects.
+  admissionPolicy: true
   # Create the ClusterRole felix-broker, which brokers need to authenticate clients. It is retained on uninstall.
   brokerRole: true
   # Add permissions on Felix resources to the built-in view, edit and admin roles.

@@ -45,7 +45,8 @@ package main
 // Cluster-wide permissions, which apply regardless of the watched namespaces. The operator checks whether a volume can
 // expand or was lost with its node, and whether a namespace is terminating. It binds the felix-broker role, and no other,
 // so that brokers can authenticate clients. It may patch Felix resources in all namespaces, because a terminating namespace
-// loses its RoleBindings before the operator has removed its finalizers.
+// loses its RoleBindings before the operator has removed its finalizers. The admission policies in
+// config/rbac/policy.yaml narrow both write permissions, and must cover any that is added here.
 //
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups=storage.k8s.io,resources=storageclasses,verbs=get
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups="",resources=namespaces;persistentvolumes,verbs=get

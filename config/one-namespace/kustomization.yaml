@@ -1,6 +1,6 @@
 # Installs an operator that watches only the namespace "felix", which must already exist. To watch more namespaces,
-# list them in --namespaces and add a RoleBinding to each. The permission to modify FelixBrokers and FelixStreams
-# remains cluster-wide, so that the operator can remove finalizers while a namespace is being deleted.
+# list them in --namespaces and add a RoleBinding to each. In other namespaces, config/rbac/policy.yaml lets the operator
+# change only the metadata of Felix resources, and only while the namespace is being deleted.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

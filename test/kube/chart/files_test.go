@@ -38,15 +38,15 @@ func readYAML(t *testing.T, name string, into any) {
 // The chart's CRDs and RBAC rules match config/, from which `make manifests` copies them. No CRD is too large for the
 // annotation that `kubectl apply` adds.
 func TestCopies(t *testing.T) {
-	pairs := map[string]string{"config/rbac/role.yaml": "files/role.yaml"}
+	pairs := map[string]string{"config/rbac/role.yaml": "files/role.yaml", "config/rbac/policy.yaml": "files/policy.yaml"}
 	kinds, err := filepath.Glob(root + "/config/crd/bases/*.yaml")
 	if err != nil || len(kinds) != 3 {
 		t.Fatalf("kinds %v, %v", kinds, err)
 	}
 	for _, path := range kinds {
 		pairs["config/crd/bases/"+filepath.Base(path)] = "files/crds/" + filepath.Base(path)
-		if info, err := os.Stat(path); err != nil || info.Size() >= 200<<10 {
-			t.Errorf("%s: %v, want less than 200 KiB", path, info.Size())
+		if annotation, err := yaml.YAMLToJSON([]byte(read(t, path))); err != nil || len(annotation) >= 200<<10 {
+			t.Errorf("%s as JSON: got %d bytes, %v, want less than 200 KiB", path, len(annotation), err)
 		}
 	}
 	for from, to := range pairs {

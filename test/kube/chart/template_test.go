@@ -103,6 +103,10 @@ func TestObjects(t *testing.T) {
 		"Deployment fx/felix-operator", "Role fx/felix-operator-lease", "RoleBinding fx/felix-operator-lease",
 		"Service fx/felix-operator-metrics", "ServiceAccount fx/felix-operator",
 	}
+	policies := []string{
+		"ValidatingAdmissionPolicy /felix-operator-bindings", "ValidatingAdmissionPolicyBinding /felix-operator-bindings",
+		"ValidatingAdmissionPolicy /felix-operator-resources", "ValidatingAdmissionPolicyBinding /felix-operator-resources",
+	}
 	tests := func(namespace string) (names []string) {
 		for _, kind := range []string{"FelixStream", "Job", "Role", "RoleBinding", "ServiceAccount"} {
 			names = append(names, kind+" "+namespace+"/felix-test")
@@ -113,8 +117,12 @@ func TestObjects(t *testing.T) {
 		values string
 		want   []string
 	}{
-		"as it is": {want: slices.Concat(common, tests("fx"), []string{"ClusterRoleBinding /felix-operator", "FelixBroker fx/felix-test"})},
-		"everything": {values: read(t, "testdata/everything.yaml"), want: slices.Concat(common, tests("shop"), []string{
+		"as it is": {want: slices.Concat(common, policies, tests("fx"), []string{"ClusterRoleBinding /felix-operator", "FelixBroker fx/felix-test"})},
+		"without admission policies": {
+			values: `rbac: {admissionPolicy: false}`,
+			want:   slices.Concat(common, tests("fx"), []string{"ClusterRoleBinding /felix-operator", "FelixBroker fx/felix-test"}),
+		},
+		"everything": {values: read(t, "testdata/everything.yaml"), want: slices.Concat(common, policies, tests("shop"), []string{
 			"ConfigMap fx/felix-dashboard", "ConfigMap shop/felix-resources", "FelixBroker shop/felix", "FelixBroker shop/other",
 			"FelixStream shop/orders", "FelixStream shop/ticks", "FelixCache shop/sessions", "Job shop/felix-objects", "Job shop/felix-rollback", "PodMonitor fx/felix-operator", "PrometheusRule fx/felix",
 			"Role shop/desk-reads", "Role shop/felix-objects", "Role shop/felix-shop-publish-subscribe",
@@ -123,7 +131,7 @@ func TestObjects(t *testing.T) {
 		})},
 		"the second operator of a cluster": {
 			values: `{watchNamespaces: [a], crds: {install: false}, rbac: {brokerRole: false, userRoles: false}, metrics: {service: false}, serviceAccount: {create: false, name: mine}}`,
-			want: slices.Concat(tests("a"), []string{
+			want: slices.Concat(policies, tests("a"), []string{
 				"ClusterRole /felix-operator", "ClusterRole /felix-operator-cluster", "ClusterRoleBinding /felix-operator-cluster", "Deployment fx/felix-operator",
 				"FelixBroker a/felix-test", "Role fx/felix-operator-lease", "RoleBinding a/felix-operator", "RoleBinding fx/felix-operator-lease",
 			}),

@@ -31,7 +31,7 @@ func grantPermissions(config *rest.Config) error {
 	if err := c.Create(background(), namespace); err != nil {
 		return err
 	}
-	for _, name := range []string{"role.yaml", "service_account.yaml", "bindings.yaml", "everywhere_binding.yaml"} {
+	for _, name := range []string{"policy.yaml", "role.yaml", "service_account.yaml", "bindings.yaml", "everywhere_binding.yaml"} {
 		file, err := os.Open(filepath.Join("..", "..", "..", "config", "rbac", name))
 		if err != nil {
 			return err
@@ -55,7 +55,7 @@ func grantPermissions(config *rest.Config) error {
 	return nil
 }
 
-// asOperator makes config impersonate the operator, and fails the test on an RBAC denial.
+// asOperator makes config impersonate the operator, and fails the test on a denial by RBAC or an admission policy.
 func (l *testEnv) asOperator(config *rest.Config) {
 	config.Impersonate = rest.ImpersonationConfig{
 		UserName: operatorAccount,
