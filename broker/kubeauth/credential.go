@@ -71,8 +71,8 @@ func (c *credential) review(ctx context.Context, unchanged *tokenStatus) *tokenS
 	return &tokenStatus{revoked: !result.allowed, until: result.until}
 }
 
-// trusted implements auth.Lifetime.KeyTrusted.
-func (c *credential) trusted() bool { return !c.current().revoked }
+// revoked implements auth.Lifetime.Revoked.
+func (c *credential) revoked() bool { return c.current().revoked }
 
 // await is like current, but waits briefly for a review in progress. A session that was idle would otherwise pass one
 // more check with a revoked token.
@@ -87,16 +87,10 @@ func (c *credential) await(ctx context.Context) *tokenStatus {
 	return c.status.Load()
 }
 
-// decide returns whether the token is still accepted and its user has any of the verbs. An allowed decision expires
-// when the token's next review is due, or earlier.
+// decide returns whether the token is still accepted and its user has any of the verbs.
 func (j *authorizer) decide(ctx context.Context, verbs []string, resource, namespace, object string) (auth.Decision, error) {
-	token := j.credential.await(ctx)
-	if token.revoked {
+	if token := j.credential.await(ctx); token.revoked {
 		return auth.Decision{Until: token.until}, nil
 	}
-	d, err := j.authenticator.decideAny(ctx, j.user, verbs, resource, namespace, object)
-	if d.Allowed && !token.until.IsZero() && token.until.Before(d.Until) {
-		d.Until = token.until
-	}
-	return d, err
+	return j.authenticator.decideAny(ctx, j.user, verbs, resource, namespace, object)
 }

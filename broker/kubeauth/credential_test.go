@@ -48,7 +48,7 @@ func TestRejectedTokenEndsItsPrincipalDespiteOutages(t *testing.T) {
 			{"another outage", w.begin, 15 * time.Minute, true},
 		} {
 			step.change()
-			if got := watch(p, step.wait); (got != "") != step.ended {
+			if got := watch(p, step.wait); (got == auth.ReasonRevoked) != step.ended {
 				t.Errorf("after %s: Ended returned %q, want ended=%t", step.name, got, step.ended)
 			}
 		}
@@ -67,29 +67,21 @@ func TestIdleSessionOfADeletedAccountIsDenied(t *testing.T) {
 	})
 }
 
-func TestDecisionExpiresWithTheTokenReview(t *testing.T) {
-	w := newTestEnv(t)
-	p := w.principal(w.userToken(app), "shop")
-	w.api.set(func() { w.api.allowed[app+" publish shop/orders"] = true })
-	w.advance(DefaultAllowFor / 2)
-	if d, err := p.Decide(t.Context(), auth.StreamPublish, orders); err != nil || !d.Until.Equal(epoch.Add(DefaultAllowFor)) {
-		t.Errorf("Decide: got %+v, %v, want a decision until %v", d, err, epoch.Add(DefaultAllowFor))
-	}
-}
-
-// A broker that keeps expired sessions ignores Ended, so the decisions must stay allowed.
+// A broker can keep the sessions of expired tokens, but not those of revoked tokens.
 func TestExpiryIsNoRevocation(t *testing.T) {
 	for text, rejectedAfter := range map[string]time.Duration{
 		"invalid bearer token":              time.Hour - clockSkew,
 		"service account token has expired": 30 * time.Minute, // the API server's clock is far ahead
 	} {
-		eachOutage(t, func(_ *testing.T, w *outageEnv) {
+		eachOutage(t, func(t *testing.T, w *outageEnv) {
 			p := w.principal(w.token, "shop")
 			watch(p, rejectedAfter)
 			w.api.set(func() {
 				w.api.change = func(s *authenticationv1.TokenReviewStatus) { s.Authenticated, s.Error = false, text }
 			})
-			watch(p, time.Hour)
+			if got := watch(p, time.Hour); got != auth.ReasonExpired {
+				t.Errorf("after the rejection %q: Ended returned %q, want %q", text, got, auth.ReasonExpired)
+			}
 			w.wantDecisions(p, true)
 		})
 	}

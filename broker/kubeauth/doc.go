@@ -24,7 +24,7 @@
 //   - An allowed result is renewed in the background for as long as it is retained, so an outage
 //     preserves only what the API server allowed about AllowFor before it began, or later.
 //   - A principal in use repeats its token's review through the same cache, until shortly before the token expires.
-//     While the API server rejects the token for a reason other than its age, the principal has ended and all of its
+//     While the API server rejects the token for a reason other than its age, the principal is revoked and all of its
 //     decisions are denials. A failed review changes nothing.
 //   - A token whose claims show that it has expired or is for another audience is rejected
 //     locally, which puts no load on the API server.

@@ -59,7 +59,7 @@ func (a *Authenticator) authenticate(ctx context.Context, tenant, token string) 
 	p := auth.NewJudged(u.info.Username, tenant, u.namespace, &authorizer{a, u, c})
 	p.Expires = expires
 	until := cmp.Or(expires, time.Unix(latestExpiry, 0)).Add(clockSkew)
-	return p.WithLifetime(auth.Lifetime{Until: until, Now: a.cfg.Now, KeyTrusted: c.trusted}), nil
+	return p.WithLifetime(auth.Lifetime{Until: until, Now: a.cfg.Now, Revoked: c.revoked}), nil
 }
 
 // tokenResult returns the cached or reviewed result for a token.

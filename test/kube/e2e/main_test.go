@@ -12,6 +12,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/go-logr/logr"
+	"sigs.k8s.io/controller-runtime/pkg/log"
 )
 
 // settings come from the environment variables that README.md describes.
@@ -37,6 +40,7 @@ func run(m *testing.M) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	suiteCtx = ctx
+	log.SetLogger(logr.Discard())
 	env = settings{
 		image: os.Getenv("E2E_IMAGE"), nextImage: os.Getenv("E2E_IMAGE_NEXT"), power: os.Getenv("E2E_POWER"),
 		helm:      os.Getenv("E2E_HELM"),

@@ -297,13 +297,13 @@ func TestDeletedServiceAccountLosesOpenSessions(t *testing.T) {
 
 			c.set(func() { c.revoked[token] = true })
 			err = n.readToEnd(sub)
-			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeUnauthenticated {
-				t.Errorf("the subscription ended with %v, want unauthenticated", err)
+			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeRevoked && e.Code != wire.CodeUnauthenticated {
+				t.Errorf("the subscription ended with %v, want revoked or unauthenticated", err)
 			}
 			testkit.Eventually(t, "the publisher to be rejected", func() bool {
 				publisher.send("demo", 100)
 				ack, m := publisher.next()
-				return ack != nil && ack.Code.String() == "forbidden" || strings.HasPrefix(refusalOf(m), "unauthenticated")
+				return ack != nil && ack.Code.String() == "forbidden" || strings.HasPrefix(refusalOf(m), "revoked")
 			})
 		})
 	}
