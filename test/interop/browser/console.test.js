@@ -201,13 +201,26 @@ describeInBrowsers("console on a standalone broker", (launch) => {
     await broker.request("POST", "streams/dev/default/prices/records?key=tea", range(0, 510).join("\n"), "application/x-ndjson");
     await publish("keyless");
     await remove("rye");
+    const fills = async () => Number(/^felix_view_fills_total (\d+)/m.exec(await (await fetch(`${broker.admin}/metrics`)).text())[1]);
+    const earlierFills = await fills();
     const page = await openStream(t, "prices");
+    await page.getByRole("table", { name: "Records" }).waitFor();
+    assert.equal(await fills(), earlierFills);
+    await click(page, "Current values");
     const showsValues = (title, values) => showsColumn(page, "Current values", title, values);
     await showsValues("Key", [html, "jam", "tea"]);
     await showsValues("Value", [html, "4.20", "509"]);
     await shows(page, /Records\s+≤ 514[^]*live 3\skeys/);
     assert.equal(await page.locator("main img, main script").count(), 0);
     await screenshot(page, "values");
+    const headers = { Authorization: `Bearer ${broker.token}` };
+    const table = await fetch(`${broker.admin}/v1/streams/dev/default/prices/events?format=json&latest_per_key=true`, { headers });
+    for await (const text of table.body.pipeThrough(new TextDecoderStream())) {
+      if (text.includes("synced")) {
+        break;
+      }
+    }
+    assert.equal(await fills(), earlierFills + 1); // an application's table shares the console's view
 
     await eventually(async () => assert.equal((await broker.request("GET", "streams/dev/default/prices/records?from=earliest")).records.length, 5));
     await click(page, "Records");

@@ -9,7 +9,7 @@ import { publishForm } from "./publish.js";
 import { rateHistory, sample } from "./rates.js";
 import { RecordView } from "./records.js";
 import { settings } from "./settings.js";
-import { health, isCompacted, storageFigures, summarize } from "./summary.js";
+import { health, storageFigures, summarize } from "./summary.js";
 import { ValueView } from "./values.js";
 import { button, hint, stats, table } from "./widgets.js";
 
@@ -43,6 +43,7 @@ export function streamPage(signal, name) {
 
 /**
  * Shows either the records or the current values. Only the visible view has a subscription.
+ * The records come first, because the current values make the broker scan the stream.
  * @param {string} path
  * @param {AbortSignal} pageSignal
  */
@@ -74,7 +75,7 @@ function viewSwitch(path, pageSignal) {
     if (view) {
       view.setStream(stream);
     } else {
-      open(isCompacted(stream) ? ValueView : RecordView);
+      open(RecordView);
     }
   }
 

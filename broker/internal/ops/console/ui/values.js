@@ -5,6 +5,7 @@ import { h, update } from "./dom.js";
 import { count } from "./format.js";
 import { sleep } from "./poll.js";
 import { keyColumn, layoutPicker, payloadCell, preview } from "./recordtable.js";
+import { isCompacted } from "./summary.js";
 import { connect, isPermanent, retryMs } from "./tail.js";
 import { badge, empty, form, notice, table } from "./widgets.js";
 
@@ -22,6 +23,7 @@ export class ValueView {
   #pageSignal;
   #activity = new AbortController();
   #incarnation = "";
+  #compacted = false;
   /** @type {Map<string, Preview>} */
   #rows = new Map();
   /** @type {keyof typeof tones} */
@@ -55,6 +57,7 @@ export class ValueView {
    * @param {Stream} stream
    */
   setStream(stream) {
+    this.#compacted = isCompacted(stream);
     if (stream.incarnation !== this.#incarnation) {
       this.#incarnation = stream.incarnation;
       this.#follow();
@@ -91,8 +94,12 @@ export class ValueView {
    * @param {AbortSignal} signal
    */
   async #readUntilFull(signal) {
-    // Even an empty prefix excludes the records without a key.
-    const query = new URLSearchParams({ format: "json", latest_per_key: "true", interval, key_prefix: this.#prefix });
+    const query = new URLSearchParams({ format: "json", latest_per_key: "true", interval });
+    // Without a filter, the console shares the broker's view with applications' tables. A stream that is not compacted can
+    // consist of records without a key, which even an empty prefix excludes.
+    if (this.#prefix || !this.#compacted) {
+      query.set("key_prefix", this.#prefix);
+    }
     /** @type {Map<string, Preview>} */
     let rows = new Map();
     for await (const { event = "message", data } of connect(`${this.#path}/events?${query}`, signal)) {
@@ -140,11 +147,14 @@ export class ValueView {
 }
 
 /**
- * Stores a record or deletes its key. Returns false if the rows have no space for it.
+ * Stores a record or deletes its key, and ignores a record without a key. Returns false if the rows have no space for it.
  * @param {Map<string, Preview>} rows
  * @param {StreamRecord} record
  */
 function apply(rows, record) {
+  if (record.key === undefined && record.key_base64 === undefined) {
+    return true;
+  }
   const id = record.key === undefined ? `binary ${record.key_base64}` : `text ${record.key}`;
   if (record.null) {
     rows.delete(id);
