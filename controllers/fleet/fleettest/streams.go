@@ -165,6 +165,13 @@ func checkCondition(x *stream, only admin.StreamCondition) error {
 	if only.Incarnation != "" && only.Incarnation != x.incarnation || only.Owner != nil && *only.Owner != x.spec.Owner {
 		return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "the stream has a different ID or owner"}
 	}
+	if only.Compaction != nil {
+		expected := x.spec
+		expected.Compaction = *only.Compaction
+		if expected, err := normalizeSpec(expected); err != nil || expected.Compaction != x.spec.Compaction {
+			return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "the stream has different compaction settings"}
+		}
+	}
 	if only.MirrorEpoch != nil && *only.MirrorEpoch != 0 { // a simulated stream never has a role
 		return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "the stream has a different mirror epoch"}
 	}

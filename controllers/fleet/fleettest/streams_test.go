@@ -83,3 +83,22 @@ func TestDrainMovesUnreplicatedShards(t *testing.T) {
 		t.Errorf("got %+v, %v", all, err)
 	}
 }
+
+func TestStreamChangesCheckCompaction(t *testing.T) {
+	s := started(t, 3)
+	name := admin.Name{Tenant: "team", Namespace: "default", Stream: "orders"}
+	enabled := admin.Compaction{Enabled: true}
+	if _, err := s.Make(admin.StreamSpec{Name: name, Shards: 1, Durability: "Quorum", Compaction: enabled}); err != nil {
+		t.Fatal(err)
+	}
+	conflict, outdated := &admin.Error{Code: admin.CodeConflict}, admin.StreamCondition{Compaction: &admin.Compaction{}}
+	if _, err := s.UpdateStream(t.Context(), name, admin.StreamChange{TailBytes: new(int64(16 << 20)), If: outdated}); !errors.Is(err, conflict) {
+		t.Errorf("update with outdated settings: got %v, want a conflict", err)
+	}
+	if err := s.DeleteStreamIf(t.Context(), name, outdated); !errors.Is(err, conflict) {
+		t.Errorf("delete with outdated settings: got %v, want a conflict", err)
+	}
+	if err := s.DeleteStreamIf(t.Context(), name, admin.StreamCondition{Compaction: &enabled}); err != nil {
+		t.Errorf("delete with the stream's settings, without their defaults: got %v, want no error", err)
+	}
+}
