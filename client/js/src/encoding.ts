@@ -16,6 +16,11 @@ export class Content {
     return toBytes(this.#value);
   }
 
+  /** @internal Returns the length of `bytes()` without the copy. */
+  byteLength(): number {
+    return typeof this.#value === "string" ? utf8Length(this.#value) : this.#value.length;
+  }
+
   /** Decodes UTF-8. Invalid bytes become U+FFFD. */
   text(): string {
     return toText(this.#value);
@@ -24,6 +29,16 @@ export class Content {
   json(): unknown {
     return JSON.parse(this.text());
   }
+}
+
+/** Returns the encoded length of well-formed text. Each half of a surrogate pair counts as two bytes. */
+function utf8Length(text: string): number {
+  let length = 0;
+  for (let i = 0; i < text.length; i++) {
+    const unit = text.charCodeAt(i);
+    length += unit < 0x80 ? 1 : unit < 0x800 || (unit >= 0xd800 && unit < 0xe000) ? 2 : 3;
+  }
+  return length;
 }
 
 /** @internal Returns a copy, so that the caller may reuse its buffer. */

@@ -1,5 +1,5 @@
 import { type Content, contentOf } from "./encoding.js";
-import { type FelixError, latestUnsupported } from "./errors.js";
+import { clientError, type FelixError, latestUnsupported } from "./errors.js";
 
 export interface StreamRecord {
   type: "record";
@@ -39,7 +39,7 @@ export interface Reset {
 }
 
 /** An event of a subscription with `latestPerKey`. The broker sends `reset` instead of a gap. */
-export type LatestEvent = StreamEvent | Synced | Reset;
+export type LatestEvent = StreamRecord | Synced | Reset;
 
 interface RecordBody {
   shard: number;
@@ -88,5 +88,6 @@ export function decodeLatest(type: string, data: unknown): LatestEvent | FelixEr
   if (type === "start" && !(data as { latest_per_key?: boolean }).latest_per_key) {
     return latestUnsupported();
   }
-  return type === "reset" ? { type } : decodeWithSynced(type, data);
+  const event = type === "reset" ? ({ type } as const) : decodeWithSynced(type, data);
+  return event?.type === "gap" ? clientError("internal", "fatal", "the broker sent a gap instead of a reset, so deletions may have been missed") : event;
 }

@@ -31,8 +31,8 @@ function sizeOf(record: StreamRecord | undefined): number {
   if (!record) {
     return 0;
   }
-  const headers = record.headers.reduce((size, [name, value]) => size + name.length + value.bytes().length, 0);
-  return ROW_BYTES + (record.keyBytes?.length ?? 0) + headers + record.payload.bytes().length;
+  const headers = record.headers.reduce((size, [name, value]) => size + name.length + value.byteLength(), 0);
+  return ROW_BYTES + (record.keyBytes?.length ?? 0) + headers + record.payload.byteLength();
 }
 
 /** A recreated stream can reuse an offset, so the offset alone does not identify a record. */

@@ -3,7 +3,7 @@ import { type Bytes, keyBytes, parseExact, percentEncode, query, toBytes, toText
 import { FelixError } from "./errors.js";
 import { checkOptions, FOLLOW_OPTIONS } from "./options.js";
 import type { Publisher } from "./publisher.js";
-import { decodeEvent, decodeLatest, decodeRecord, decodeWithSynced, type LatestEvent, type StreamEvent, type StreamRecord, type Synced } from "./records.js";
+import { decodeEvent, decodeLatest, decodeRecord, decodeWithSynced, type Gap, type LatestEvent, type StreamEvent, type StreamRecord, type Synced } from "./records.js";
 import type { Requester } from "./requests.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
 import { Table } from "./table.js";
@@ -34,6 +34,8 @@ export interface LatestOptions extends SubscribeOptions {
   latestPerKey: boolean;
   /** The minimum milliseconds between two rounds of changes, up to an hour. Defaults to 0. */
   interval?: number | undefined;
+  /** Not allowed, because a start at the last records would omit keys. */
+  last?: undefined;
 }
 
 export interface SyncedOptions extends SubscribeOptions {
@@ -64,7 +66,7 @@ export interface PublishOptions {
   signal?: AbortSignal | undefined;
 }
 
-type AnyOptions = Partial<LatestOptions & SyncedOptions>;
+type AnyOptions = Partial<Omit<LatestOptions, "last"> & SyncedOptions>;
 
 /** The broker cannot replace a record that it has sent, so a slow loop's values are as old as its buffer is long. */
 const LATEST_BUFFER_BYTES = 16_384;
@@ -123,12 +125,14 @@ export class Stream {
   }
 
   /** Starts a subscription that delivers each key's current record, and then its latest changes. */
-  subscribe(options: LatestOptions): Subscription<LatestEvent>;
+  subscribe(options: LatestOptions & { latestPerKey: true }): Subscription<LatestEvent>;
+  /** Starts a subscription that reports gaps if `latestPerKey` is false. */
+  subscribe(options: LatestOptions): Subscription<LatestEvent | Gap>;
   /** Starts a subscription that also marks the end of the history. */
   subscribe(options: SyncedOptions): Subscription<StreamEvent | Synced>;
   /** Starts a subscription that delivers each matching record once, or reports a gap. */
   subscribe(options?: SubscribeOptions): Subscription<StreamEvent>;
-  subscribe(options: AnyOptions = {}): Subscription<LatestEvent> {
+  subscribe(options: AnyOptions = {}): Subscription<LatestEvent | Gap> {
     checkOptions(options, `key keyPrefix shard from since last latestPerKey interval synced ${FOLLOW_OPTIONS}`);
     const path = `${this.#path}/events${eventsQuery(options)}`;
     if (options.latestPerKey) {

@@ -153,8 +153,6 @@ export class Table implements Iterable<[string, StreamRecord]> {
       case "interrupted": // a rebuild continues in the next request
         this.#phase = this.#phase === "synced" ? "loading" : this.#phase;
         break;
-      case "gap":
-        throw new Error("the broker sent a gap instead of a reset, so the table may have missed deletions");
     }
   }
 

@@ -32,4 +32,4 @@ export interface Reset {
     type: "reset";
 }
 /** An event of a subscription with `latestPerKey`. The broker sends `reset` instead of a gap. */
-export type LatestEvent = StreamEvent | Synced | Reset;
+export type LatestEvent = StreamRecord | Synced | Reset;

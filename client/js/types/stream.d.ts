@@ -1,5 +1,5 @@
 import { type Bytes } from "./encoding.js";
-import { type LatestEvent, type StreamEvent, type StreamRecord, type Synced } from "./records.js";
+import { type Gap, type LatestEvent, type StreamEvent, type StreamRecord, type Synced } from "./records.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
 import { Table } from "./table.js";
 import type { Receipt } from "./types.js";
@@ -26,6 +26,8 @@ export interface LatestOptions extends SubscribeOptions {
     latestPerKey: boolean;
     /** The minimum milliseconds between two rounds of changes, up to an hour. Defaults to 0. */
     interval?: number | undefined;
+    /** Not allowed, because a start at the last records would omit keys. */
+    last?: undefined;
 }
 export interface SyncedOptions extends SubscribeOptions {
     /** Adds the event `synced`, which marks the end of the history. Older brokers do not send it. */
@@ -61,7 +63,11 @@ export declare class Stream {
      */
     publish(payload: Bytes, options?: PublishOptions): Promise<Receipt>;
     /** Starts a subscription that delivers each key's current record, and then its latest changes. */
-    subscribe(options: LatestOptions): Subscription<LatestEvent>;
+    subscribe(options: LatestOptions & {
+        latestPerKey: true;
+    }): Subscription<LatestEvent>;
+    /** Starts a subscription that reports gaps if `latestPerKey` is false. */
+    subscribe(options: LatestOptions): Subscription<LatestEvent | Gap>;
     /** Starts a subscription that also marks the end of the history. */
     subscribe(options: SyncedOptions): Subscription<StreamEvent | Synced>;
     /** Starts a subscription that delivers each matching record once, or reports a gap. */

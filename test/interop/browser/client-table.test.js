@@ -60,6 +60,14 @@ test("a broker that ignores or rejects latest_per_key causes an error before any
   assert.deepEqual(stateOf(table), [{}, false, "unsupported"]);
 });
 
+test("a gap ends a subscription with latestPerKey, which could otherwise miss deletions", async (t) => {
+  const { stream, send } = script(t);
+  const subscription = stream.subscribe({ latestPerKey: true });
+  await send(start, notice("gap", { shard: 0, from: 1, to: 5 }, "5"));
+  await assert.rejects(subscription.next(), { code: "internal", retry: "fatal" });
+  assert.equal(subscription.position, undefined);
+});
+
 test("invalid options throw before a request is sent", async (t) => {
   const { stream, requests } = script(t);
   assert.throws(() => stream.subscribe({ interval: 5 }), /interval requires latestPerKey/);
@@ -173,6 +181,19 @@ test("the size limit counts only current values", async (t) => {
   await send(put(7, "e", "12"));
   assert.deepEqual(stateOf(table), [{ d: "1", e: "1" }, false, "table_full"]);
   assert.match(table.getSnapshot().error.message, /exceeds 1028 bytes/);
+});
+
+test("the size limit counts the bytes of text and binary data without copying them", async (t) => {
+  const { stream, send } = script(t);
+  const table = stream.table({ maxBytes: 512 + 1 + 10 + (1 + 3) });
+  await send(start, put(0, "a", "1"), synced);
+  const copies = t.mock.method(Object.getPrototypeOf(table.get("a").payload), "bytes");
+  const headers = [{ name: "h", value_base64: "/v7+" }];
+  await send(record(1, { key: "a", payload: "aé€😀", headers }));
+  assert.deepEqual(stateOf(table), [{ a: "aé€😀" }, true, undefined]);
+  assert.deepEqual(copies.mock.calls.map((call) => call.this.text()), ["a"]); // the record's keyBytes
+  await send(record(2, { key: "a", payload: "aé€😀!", headers }));
+  assert.equal(table.error?.code, "table_full");
 });
 
 test("a permanent error keeps the values, and a change of user removes them", async (t) => {

@@ -53,8 +53,16 @@ describe("JavaScript client", () => {
     assert.equal(programs.length, 2);
     programs.forEach(({ file, code }) => writeFileSync(join(sandbox.dir, file), code.replace("http://127.0.0.1:5080", url)));
     writeFileSync(join(sandbox.dir, "process.d.ts"), "declare const process: { env: { TOKEN: string } };");
+    const misuses = `import type { LatestEvent, Stream } from "@felix/client";
+      declare const stream: Stream, enabled: boolean;
+      export const events: AsyncIterable<LatestEvent> = stream.subscribe({ latestPerKey: true });
+      // @ts-expect-error: without the option, there can be gaps
+      export const either: AsyncIterable<LatestEvent> = stream.subscribe({ latestPerKey: enabled });
+      // @ts-expect-error: the broker rejects this combination
+      stream.subscribe({ latestPerKey: true, last: 1 });`;
+    writeFileSync(join(sandbox.dir, "misuses.mts"), misuses);
     const flags = ["--strict", "--checkJs", "--noEmit", "--skipDefaultLibCheck", "--module", "nodenext", "--target", "es2022"];
-    sandbox.run(join(root, "test/interop/browser/node_modules/.bin/tsc"), [...flags, ...programs.map(({ file }) => file), "process.d.ts"]);
+    sandbox.run(join(root, "test/interop/browser/node_modules/.bin/tsc"), [...flags, ...programs.map(({ file }) => file), "process.d.ts", "misuses.mts"]);
     for (const { file, output } of programs) {
       assert.equal(sandbox.run(process.execPath, ["--experimental-websocket", file], { env: { ...sandbox.env, TOKEN: broker.token } }), output);
     }
