@@ -48,7 +48,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	cfg := admin.Config{
 		Streams: api, Subscriptions: api, Cluster: b.mode.clusterAPI(), Upgrades: b.upgrades,
 		Authorizer: admin.TokenAuthorizer{Verifier: b.tokenVerifier(verifier), SystemTenant: b.cfg.Auth.SystemTenant},
-		Gatherer:   b.cfg.Registry, Readiness: b.readiness, Log: b.log,
+		Gatherer:   b.cfg.Registry, Readiness: b.readiness, OnRejected: b.metrics.Sessions.ManagementRejected.Inc, Log: b.log,
 	}
 	cfg.Console, cfg.Records = http.HandlerFunc(console.Serve), b.serveAdminRecords
 	if b.cfg.Relay == nil {

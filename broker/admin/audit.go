@@ -76,6 +76,13 @@ type auditRecord struct {
 	audit.Entry
 
 	authorized bool // whether a permission check has passed
+	// parts replaces the object and settings of a request that changes several objects. Each part has its own line.
+	parts []auditPart
+}
+
+type auditPart struct {
+	object   string
+	settings audit.Settings
 }
 
 type auditKey struct{}
@@ -96,13 +103,27 @@ func (s *Server) serveAudited(h handler, w http.ResponseWriter, r *http.Request)
 		return h(w, r)
 	}
 	a := &auditRecord{Entry: audit.Entry{Action: action, Object: pathObject(r), Remote: r.RemoteAddr, Protocol: "admin", Result: audit.Unknown}}
-	defer a.Write(r.Context(), s.cfg.Log) // also after a panic, which the HTTP server survives
+	defer s.writeAudit(r.Context(), a) // also after a panic, which the HTTP server survives
 	err := h(w, r.WithContext(context.WithValue(r.Context(), auditKey{}, a)))
 	if a.Result = audit.OK; err != nil {
 		e := toError(err)
 		a.Result, a.Code, a.Error = auditResult(e, a.authorized), string(e.Code), e.Message
 	}
 	return err
+}
+
+func (s *Server) writeAudit(ctx context.Context, a *auditRecord) {
+	if a.Result == audit.Rejected && s.cfg.OnRejected != nil {
+		s.cfg.OnRejected()
+	}
+	if a.Result == audit.Rejected || len(a.parts) == 0 {
+		a.Write(ctx, s.cfg.Log)
+		return
+	}
+	for _, part := range a.parts {
+		a.Object, a.Settings = part.object, part.settings
+		a.Write(ctx, s.cfg.Log)
+	}
 }
 
 var wildcard = regexp.MustCompile(`\{(\w+)`)
@@ -125,8 +146,7 @@ func auditResult(e *Error, authorized bool) audit.Result {
 		reason = e.Detail.Reason
 	}
 	switch {
-	case e.Code == CodeUnauthenticated, e.Code == CodeForbidden, reason == reasonUndecided,
-		!authorized && (e.Code == CodeInvalidRequest || e.Code == CodeNotFound):
+	case !authorized, e.Code == CodeUnauthenticated, e.Code == CodeForbidden, reason == reasonUndecided:
 		return audit.Rejected
 	case reason == ReasonPending:
 		return audit.Pending

@@ -30,7 +30,7 @@ func managedBy(p Principal) StreamFilter {
 		var allowed []Name
 		for i, name := range names {
 			if granted[i] {
-				allowed = append(allowed, name)
+				allowed, auditOf(ctx).authorized = append(allowed, name), true
 			}
 		}
 		return allowed, nil

@@ -16,9 +16,9 @@ import (
 type Revocations interface {
 	// Catalog returns a catalog with every committed change.
 	Catalog(ctx context.Context) (*catalog.State, error)
-	Revoke(ctx context.Context, req RevokeRequest) (RevocationResult, error)
-	Lift(ctx context.Context, tenant, subject string) (RevocationResult, error)
-	Merge(ctx context.Context, entries []Revocation) error
+	Revoke(ctx context.Context, by catalog.Author, req RevokeRequest) (RevocationResult, error)
+	Lift(ctx context.Context, by catalog.Author, req LiftRequest) (RevocationResult, error)
+	Merge(ctx context.Context, by catalog.Author, entries []Revocation) error
 	// Rejects reports whether this broker's copy of the lists revokes a credential.
 	Rejects(tenant, subject string, issued time.Time) bool
 	// Incomplete reports whether that copy may lack entries because the broker is starting.
@@ -74,15 +74,15 @@ func errRelayRevocations() *Error {
 	return notFound("a relay copies its revocations from the upstream; ask a broker")
 }
 
-// checkRevocationTarget rejects a missing tenant, unless the subject is that of a mirror's certificate.
-func checkRevocationTarget(tenant, subject string) error {
+// requireRevocationChange checks that a subject can be revoked, and that the caller may change its entry.
+func (s *Server) requireRevocationChange(ctx context.Context, p Principal, tenant, subject string) error {
 	switch {
 	case subject == OperatorURI:
 		return invalidRequest("the operator's certificate cannot be revoked; rotate the CA instead")
 	case (tenant == revocation.Certificates) != (subject == mirrorURI):
 		return invalidRequest("a tenant is required for every subject except %s, which has none", mirrorURI)
 	}
-	return nil
+	return s.requireRevocations(ctx, p, tenant, true)
 }
 
 func (s *Server) revoke(w http.ResponseWriter, r *http.Request, p Principal) error {
@@ -90,7 +90,9 @@ func (s *Server) revoke(w http.ResponseWriter, r *http.Request, p Principal) err
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
-	return s.changeRevocation(w, r, p, req.Tenant, req.Subject, func() (RevocationResult, error) { return s.cfg.Revocations.Revoke(r.Context(), req) })
+	return s.changeRevocation(w, r, p, req.Tenant, req.Subject, func(by catalog.Author) (RevocationResult, error) {
+		return s.cfg.Revocations.Revoke(r.Context(), by, req)
+	})
 }
 
 func (s *Server) liftRevocation(w http.ResponseWriter, r *http.Request, p Principal) error {
@@ -98,28 +100,49 @@ func (s *Server) liftRevocation(w http.ResponseWriter, r *http.Request, p Princi
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
-	return s.changeRevocation(w, r, p, req.Tenant, req.Subject, func() (RevocationResult, error) {
-		return s.cfg.Revocations.Lift(r.Context(), req.Tenant, req.Subject)
+	return s.changeRevocation(w, r, p, req.Tenant, req.Subject, func(by catalog.Author) (RevocationResult, error) {
+		return s.cfg.Revocations.Lift(r.Context(), by, req)
 	})
 }
 
-func (s *Server) changeRevocation(w http.ResponseWriter, r *http.Request, p Principal, tenant, subject string, change func() (RevocationResult, error)) error {
-	auditOf(r.Context()).Object = strings.TrimPrefix(tenant+"/"+subject, "/")
-	if err := checkRevocationTarget(tenant, subject); err != nil {
+func (s *Server) changeRevocation(w http.ResponseWriter, r *http.Request, p Principal, tenant, subject string,
+	change func(catalog.Author) (RevocationResult, error),
+) error {
+	line := auditOf(r.Context())
+	line.Object = revocationObject(tenant, subject)
+	if err := s.requireRevocationChange(r.Context(), p, tenant, subject); err != nil {
 		return err
 	}
-	if err := s.requireRevocations(r.Context(), p, tenant, true); err != nil {
+	by, err := s.unrevokedAuthor(r.Context(), p)
+	if err != nil {
 		return err
 	}
-	result, err := change()
+	result, err := change(by)
 	if err != nil {
 		return err
 	}
 	if cutoff := result.Revocation.Cutoff; !cutoff.IsZero() {
-		auditOf(r.Context()).Settings.Add("stored_cutoff", cutoff.Format(time.RFC3339Nano))
+		line.Settings.Add("stored_cutoff", cutoff.Format(time.RFC3339Nano))
 	}
 	writeJSON(w, http.StatusOK, result)
 	return nil
+}
+
+func revocationObject(tenant, subject string) string {
+	return strings.TrimPrefix(tenant+"/"+subject, "/")
+}
+
+// unrevokedAuthor checks the caller's token again, against every committed revocation.
+func (s *Server) unrevokedAuthor(ctx context.Context, p Principal) (catalog.Author, error) {
+	st, err := s.cfg.Revocations.Catalog(ctx)
+	t, ok := p.(tokenPrincipal)
+	switch {
+	case err != nil || !ok || t.principal.Judged():
+		return catalog.Author{}, err
+	case t.principal.Ended() == auth.ReasonRevoked:
+		return catalog.Author{}, rejected(auth.ReasonRevoked, "token")
+	}
+	return st.Author(t.principal.Tenant, t.principal.Subject), nil
 }
 
 func (s *Server) mergeRevocations(w http.ResponseWriter, r *http.Request, p Principal) error {
@@ -131,22 +154,20 @@ func (s *Server) mergeRevocations(w http.ResponseWriter, r *http.Request, p Prin
 		return invalidRequest("revocations has %d entries: want 1 to %d", n, revocationsPerPage)
 	}
 	line := auditOf(r.Context())
-	line.Object = "revocations"
 	for i := range list.Revocations {
 		e := &list.Revocations[i]
-		if e.Cutoff.IsZero() {
-			line.Settings.Add("ended", e.Tenant+"/"+e.Subject)
-		} else {
-			line.Settings.Add("revoked", e.Tenant+"/"+e.Subject)
-		}
-		if err := checkRevocationTarget(e.Tenant, e.Subject); err != nil {
+		if err := s.requireRevocationChange(r.Context(), p, e.Tenant, e.Subject); err != nil {
 			return err
 		}
-		if err := s.requireRevocations(r.Context(), p, e.Tenant, true); err != nil {
-			return err
-		}
+		part := auditPart{object: revocationObject(e.Tenant, e.Subject)}
+		part.settings.AddFields(e, "tenant", "subject")
+		line.parts = append(line.parts, part)
 	}
-	if err := s.cfg.Revocations.Merge(r.Context(), list.Revocations); err != nil {
+	by, err := s.unrevokedAuthor(r.Context(), p)
+	if err == nil {
+		err = s.cfg.Revocations.Merge(r.Context(), by, list.Revocations)
+	}
+	if err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,16 +37,16 @@ func (f *fakeRevocations) Rejects(tenant, subject string, issued time.Time) bool
 	return f.cat.State().Revocations(tenant).Rejects(subject, issued)
 }
 
-func (*fakeRevocations) Revoke(context.Context, RevokeRequest) (RevocationResult, error) {
+func (*fakeRevocations) Revoke(context.Context, catalog.Author, RevokeRequest) (RevocationResult, error) {
 	return RevocationResult{}, nil
 }
 
-func (*fakeRevocations) Lift(context.Context, string, string) (RevocationResult, error) {
+func (*fakeRevocations) Lift(context.Context, catalog.Author, LiftRequest) (RevocationResult, error) {
 	return RevocationResult{}, nil
 }
 
-func (f *fakeRevocations) Merge(_ context.Context, entries []Revocation) error {
-	var cmd catalog.MergeRevocations
+func (f *fakeRevocations) Merge(_ context.Context, by catalog.Author, entries []Revocation) error {
+	cmd := catalog.MergeRevocations{By: by}
 	for i := range entries {
 		cmd.Entries = append(cmd.Entries, revocation.Entry(entries[i]))
 	}
@@ -59,7 +60,7 @@ func revocationOf(tenant, subject string) Revocation {
 
 func TestRevocationsNeedATenantWidePermission(t *testing.T) {
 	h, _ := newClusterTestServer(t)
-	testkit.Must(t, h.cfg.Revocations.Merge(t.Context(), []Revocation{revocationOf("t1", "ann"), revocationOf("", mirrorURI)}))
+	testkit.Must(t, h.cfg.Revocations.Merge(t.Context(), catalog.Author{}, []Revocation{revocationOf("t1", "ann"), revocationOf("", mirrorURI)}))
 	for _, c := range []struct {
 		tenant, permission    string
 		read, change, mirrors bool
@@ -122,11 +123,28 @@ func TestRevocationsAreCopiedInPages(t *testing.T) {
 func TestStartingBrokerAcceptsNoChangeWithAToken(t *testing.T) {
 	starting := newFakeRevocations(t)
 	starting.starting = true
-	h := newTestServer(t, func(c *Config) { c.Cluster, c.Revocations = &fakeCluster{}, starting })
+	var rejections atomic.Int32
+	h := newTestServer(t, func(c *Config) {
+		c.Cluster, c.Revocations, c.OnRejected = &fakeCluster{}, starting, func() { rejections.Add(1) }
+	})
 	token := h.token(systemTenant, "tenant.manage:cluster")
 	for method, want := range map[string]int{http.MethodGet: http.StatusOK, http.MethodPatch: http.StatusServiceUnavailable} {
 		if got, _, body := h.request(method, "/v1/cluster", token, `{"replicas":3}`); got != want {
 			t.Errorf("%s /v1/cluster: got %d %s, want %d", method, got, body, want)
 		}
 	}
+	if got := rejections.Load(); got != 1 { // an unlimited audit line would let anonymous callers fill the log
+		t.Errorf("got %d rejections, want 1", got)
+	}
+}
+
+func TestEveryMergedEntryIsAudited(t *testing.T) {
+	s := newAuditedServer(t)
+	const body = `{"revocations":[{"tenant":"t1","subject":"ann","cutoff":"2027-01-01T00:00:00Z","revoked_at":"2027-01-01T00:00:00Z"},
+		{"tenant":"t1","subject":"bo","revoked_at":"2027-01-01T00:00:00Z","lifted_through":"2027-01-01T00:00:00Z"}]}`
+	lines := s.send(t, s.api.Handler(), http.MethodPost, revocationsPath+"/merge", s.administrator(), body)
+	if len(lines) != 2 {
+		t.Fatalf("got lines %v, want two", lines)
+	}
+	wantLine(t, lines[1:], map[string]any{"object": "t1/bo", "result": "ok", "settings": "lifted_through=2027-01-01T00:00:00Z revoked_at=2027-01-01T00:00:00Z"})
 }

@@ -59,6 +59,8 @@ type Config struct {
 	MaxConnections int
 	// ShutdownTimeout is how long a stopping server waits for requests before it aborts them. Defaults to 5 s.
 	ShutdownTimeout time.Duration
+	// OnRejected, if set, is called for each management request that fails before or at its permission check.
+	OnRejected func()
 	// Log receives an audit line for each management request, and internal errors. If nil, nothing is logged.
 	Log *slog.Logger
 }

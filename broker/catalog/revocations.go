@@ -6,6 +6,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"time"
 
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/internal/rules/revocation"
@@ -48,6 +49,25 @@ func (x revocationIndex) bytes() (total int64) {
 // tenant would have too many revocations.
 type MergeRevocations struct {
 	Entries []revocation.Entry `json:"entries"`
+	// By makes the command fail with ErrStale if its author has been revoked since it was authenticated. Otherwise a
+	// request in flight could lift its own author's revocation.
+	By Author `json:"by,omitzero"`
+}
+
+// Author is the subject of a token, with the cutoff that the token was checked against.
+type Author struct {
+	Tenant  string    `json:"tenant"`
+	Subject string    `json:"subject"`
+	Cutoff  time.Time `json:"cutoff,omitzero"`
+}
+
+// Author returns a subject with its current cutoff.
+func (s *State) Author(tenant, subject string) Author {
+	a := Author{Tenant: tenant, Subject: subject}
+	if e := s.Revocations(tenant).Get(subject); e != nil {
+		a.Cutoff = e.Cutoff
+	}
+	return a
 }
 
 // MergesOf returns the commands that merge the entries. Markers come first, because they free capacity.
@@ -55,7 +75,7 @@ func MergesOf(entries []revocation.Entry) (commands []MergeRevocations) {
 	markers := slices.DeleteFunc(slices.Clone(entries), func(e revocation.Entry) bool { return e.Active() })
 	active := slices.DeleteFunc(slices.Clone(entries), func(e revocation.Entry) bool { return !e.Active() })
 	for page := range slices.Chunk(append(markers, active...), revocationsPerCommand) {
-		commands = append(commands, MergeRevocations{page})
+		commands = append(commands, MergeRevocations{Entries: page})
 	}
 	return commands
 }
@@ -83,6 +103,9 @@ func (c MergeRevocations) apply(t *transition) error {
 	}
 	if err := c.Validate(); err != nil {
 		return fmt.Errorf("catalog: %w", err)
+	}
+	if t.old.Revocations(c.By.Tenant).Rejects(c.By.Subject, c.By.Cutoff) {
+		return fmt.Errorf("catalog: merge revocations: the caller has been revoked: %w", ErrStale)
 	}
 	t.next.revocations = t.old.revocations.with(c.Entries)
 	for i := range c.Entries {

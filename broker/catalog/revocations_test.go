@@ -21,7 +21,7 @@ func revoked(tenant, subject string) revocation.Entry {
 func sampleRevocations() MergeRevocations {
 	kept, lifted := revoked("t", "bo"), revoked("u", "cy")
 	kept.Expires, kept.ExpiredThrough = epoch.Add(time.Hour), epoch.Add(-time.Hour)
-	return MergeRevocations{[]revocation.Entry{revoked(revocation.Certificates, "felix://mirror"), revoked("t", "ann"), kept, lifted.Lifted(epoch)}}
+	return MergeRevocations{Entries: []revocation.Entry{revoked(revocation.Certificates, "felix://mirror"), revoked("t", "ann"), kept, lifted.Lifted(epoch)}, By: Author{"t", "root", epoch}}
 }
 
 func wantRevocations(t *testing.T, what string, st *State, want []revocation.Entry) {
@@ -46,7 +46,7 @@ func TestRevocationsAreStored(t *testing.T) {
 		t.Error("MergeRevocations succeeded in format version 8")
 	}
 	testkit.Must(t, c.Finalize(9))
-	testkit.Must(t, c.MergeRevocations(MergeRevocations{[]revocation.Entry{all.Entries[0], all.Entries[1], revoked("u", "cy")}}))
+	testkit.Must(t, c.MergeRevocations(MergeRevocations{Entries: []revocation.Entry{all.Entries[0], all.Entries[1], revoked("u", "cy")}}))
 	before := c.State()
 	testkit.Must(t, c.MergeRevocations(all)) // goes to the journal
 	wantRevocations(t, "after a restart", open(t, cfg).State(), all.Entries)
@@ -81,13 +81,13 @@ func TestFullRevocationListEvictsNothing(t *testing.T) {
 	for _, cmd := range MergesOf(entries) {
 		c.do(cmd)
 	}
-	_, r := c.state.Apply(0, MergeRevocations{[]revocation.Entry{revoked("t", "ann")}}, epoch)
+	_, r := c.state.Apply(0, MergeRevocations{Entries: []revocation.Entry{revoked("t", "ann")}}, epoch)
 	if !errors.Is(r.Err, ErrLimit) {
 		t.Errorf("revoking one more subject: got %v, want %v", r.Err, ErrLimit)
 	}
 	raised := entries[1]
 	raised.Cutoff = epoch.Add(time.Hour)
-	c.do(MergeRevocations{[]revocation.Entry{raised, revoked("u", "ann")}})
+	c.do(MergeRevocations{Entries: []revocation.Entry{raised, revoked("u", "ann")}})
 	for _, cmd := range MergesOf([]revocation.Entry{revoked("t", "ann"), entries[0].Lifted(epoch)}) {
 		c.do(cmd)
 	}
@@ -105,4 +105,15 @@ func TestLargestRevocationsFitInACommand(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+func TestRevokedAuthorCannotLiftItself(t *testing.T) {
+	c := bootstrapCluster(t, 1)
+	c.do(Finalize{Version: 9})
+	ann := revoked("t", "ann")
+	lift := MergeRevocations{Entries: []revocation.Entry{ann.Lifted(epoch)}, By: c.state.Author("t", "ann")}
+	c.do(MergeRevocations{Entries: []revocation.Entry{ann}})
+	c.wantRejected(lift, ErrStale)
+	lift.By = c.state.Author("t", "ann") // as for a token that was issued after the cutoff
+	c.do(lift)
 }

@@ -43,8 +43,11 @@ type Sessions struct {
 	HandshakesDeferred prometheus.Counter
 
 	CredentialsEnded prometheus.Counter
-	TenantRejected   Counters[TenantLimit]
-	TenantThrottled  prometheus.Counter
+	// ManagementRejected is also updated by the admin API.
+	ManagementRejected prometheus.Counter
+
+	TenantRejected  Counters[TenantLimit]
+	TenantThrottled prometheus.Counter
 }
 
 func newSessions(b *builder) Sessions {
@@ -58,8 +61,9 @@ func newSessions(b *builder) Sessions {
 			}),
 		HandshakesDeferred: b.counter("felix_handshakes_deferred_total", "TLS handshakes that waited for other handshakes."),
 
-		Auth:             newCounters(b, "felix_auth_total", "Token checks, by result.", "result", authResults),
-		CredentialsEnded: b.counter("felix_credentials_ended_total", "QUIC streams and subscriptions ended because their token expired, was revoked or lost its key."),
+		Auth:               newCounters(b, "felix_auth_total", "Token checks, by result.", "result", authResults),
+		CredentialsEnded:   b.counter("felix_credentials_ended_total", "QUIC streams and subscriptions ended because their token expired, was revoked or lost its key."),
+		ManagementRejected: b.counter("felix_management_rejected_total", "Management requests that failed before or at their permission check."),
 		TenantRejected: newCounters(b, "felix_tenant_rejections_total", "Requests rejected by a tenant's limit, by reason.", "reason",
 			[]TenantLimit{"tenant_connections", "tenant_subscriptions", "tenant_publish_rate"}),
 		TenantThrottled: b.counter("felix_tenant_throttled_seconds_total", "Time that publishes were delayed by a tenant's rate limit."),

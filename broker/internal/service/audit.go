@@ -32,6 +32,9 @@ func (s *Session) Audit(e *audit.Entry) { s.conn.audit(s.principal, e) }
 
 func (c *Conn) audit(p *auth.Principal, e *audit.Entry) {
 	e.Subject, e.Tenant, e.Remote, e.Protocol = p.Subject, p.Tenant, c.Remote, c.ProtocolName
+	if e.Result == audit.Rejected {
+		c.svc.Metrics.Sessions.ManagementRejected.Inc()
+	}
 	e.Write(c.ctx, c.svc.Log)
 }
 

@@ -41,7 +41,9 @@ func Marked(ctx context.Context) bool { return ctx != nil && ctx.Value(markKey{}
 func (e *Entry) Write(ctx context.Context, log *slog.Logger) {
 	ctx = context.WithoutCancel(ctx)
 	message, attrs := "management request rejected", []slog.Attr(nil)
-	if e.Result != Rejected {
+	if e.Result == Rejected && e.Subject == "" { // the rate limit is per message, so these cannot hide known callers
+		message = "unauthenticated management request rejected"
+	} else if e.Result != Rejected {
 		ctx, message, attrs = context.WithValue(ctx, markKey{}, true), "audit", []slog.Attr{slog.Bool("audit", true)}
 	}
 	cause := e.Error

@@ -263,6 +263,19 @@ func tokens(t *testing.T, w *metricsTracker) {
 		t.Errorf("the log says %q", l)
 	}
 
+	viewer := n.http()
+	viewer.Token = n.tokenWith()
+	if _, err := viewer.Revoke(n.ctx(), admin.RevokeRequest{Tenant: simcluster.Tenant, Subject: "viewer"}); err == nil {
+		t.Error("a token without permissions revoked a subject")
+	}
+	_, err = n.http().Revoke(n.ctx(), admin.RevokeRequest{Tenant: simcluster.Tenant, Subject: "viewer"})
+	testkit.Must(t, err)
+	n.peer().auth(simcluster.Tenant, viewer.Token)
+	n.want(series{"felix_management_rejected_total": 1, `felix_auth_total{result="revoked"}`: 1})
+	if got := n.scrape()[`felix_history_bytes{structure="revocations"}`]; got == 0 {
+		t.Error("the revocation uses no memory")
+	}
+
 	// A client of another protocol.
 	n.peer().open([]byte("GET / HTTP/1.1\r\n\r\n"))
 	rejected := func(reason string, want float64) {

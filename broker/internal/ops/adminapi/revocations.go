@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,8 @@ const (
 	// issuerSkew is how far an issuer's clock may be ahead. The default cutoff is that far in the future.
 	issuerSkew           = time.Minute
 	serviceAccountPrefix = "system:serviceaccount:"
+	// maxYearsAhead limits the dates of a copied entry, so that the next revocation of its subject can have a later date.
+	maxYearsAhead = 100
 )
 
 // RevocationStore is the catalog of a standalone broker or a cluster.
@@ -63,7 +66,7 @@ func (r *Revocations) Catalog(ctx context.Context) (*catalog.State, error) {
 }
 
 // Revoke implements admin.Revocations.
-func (r *Revocations) Revoke(ctx context.Context, req admin.RevokeRequest) (admin.RevocationResult, error) {
+func (r *Revocations) Revoke(ctx context.Context, by catalog.Author, req admin.RevokeRequest) (admin.RevocationResult, error) {
 	switch {
 	case req.Keep < 0:
 		return admin.RevocationResult{}, invalidRevocation("keep must not be negative")
@@ -71,18 +74,19 @@ func (r *Revocations) Revoke(ctx context.Context, req admin.RevokeRequest) (admi
 		return admin.RevocationResult{}, invalidRevocation(
 			"Kubernetes decides the access of a ServiceAccount, so it cannot be revoked here: remove its RoleBindings, or delete the ServiceAccount")
 	}
-	return r.change(ctx, req.Tenant, req.Subject, func(list *revocation.List, now time.Time) ([]revocation.Entry, error) {
+	return r.change(ctx, by, req.Tenant, req.Subject, func(list *revocation.List, now time.Time) ([]revocation.Entry, error) {
 		cutoff := req.Cutoff
-		if cutoff.IsZero() {
-			cutoff = now.Add(issuerSkew)
+		if cutoff.IsZero() { // the broker's time doubts a forward step of the host's clock, but an issuer's may not
+			cutoff = slices.MaxFunc([]time.Time{now, r.Clock.Reading().Host}, time.Time.Compare).Add(issuerSkew)
 		}
 		return []revocation.Entry{list.Revoke(req.Tenant, req.Subject, cutoff, now, time.Duration(req.Keep))}, nil
 	})
 }
 
 // Lift implements admin.Revocations.
-func (r *Revocations) Lift(ctx context.Context, tenant, subject string) (admin.RevocationResult, error) {
-	return r.change(ctx, tenant, subject, func(list *revocation.List, now time.Time) ([]revocation.Entry, error) {
+func (r *Revocations) Lift(ctx context.Context, by catalog.Author, req admin.LiftRequest) (admin.RevocationResult, error) {
+	tenant, subject := req.Tenant, req.Subject
+	return r.change(ctx, by, tenant, subject, func(list *revocation.List, now time.Time) ([]revocation.Entry, error) {
 		switch e := list.Get(subject); {
 		case e == nil:
 			return nil, &admin.Error{
@@ -96,7 +100,7 @@ func (r *Revocations) Lift(ctx context.Context, tenant, subject string) (admin.R
 }
 
 // change merges the entries that decide derives from the tenant's latest list, and waits for confirmations.
-func (r *Revocations) change(ctx context.Context, tenant, subject string,
+func (r *Revocations) change(ctx context.Context, by catalog.Author, tenant, subject string,
 	decide func(*revocation.List, time.Time) ([]revocation.Entry, error),
 ) (result admin.RevocationResult, err error) {
 	st, err := r.Catalog(ctx)
@@ -105,7 +109,7 @@ func (r *Revocations) change(ctx context.Context, tenant, subject string,
 	}
 	entries, err := decide(st.Revocations(tenant), r.Clock.Now())
 	if err == nil {
-		err = r.merge(ctx, entries)
+		err = r.merge(ctx, by, entries)
 	}
 	if err != nil {
 		return result, err
@@ -123,22 +127,26 @@ func (r *Revocations) change(ctx context.Context, tenant, subject string,
 }
 
 // Merge implements admin.Revocations.
-func (r *Revocations) Merge(ctx context.Context, copied []admin.Revocation) error {
+func (r *Revocations) Merge(ctx context.Context, by catalog.Author, copied []admin.Revocation) error {
 	entries := make([]revocation.Entry, len(copied))
 	for i := range copied {
 		entries[i] = revocation.Entry(copied[i])
+		if limit := r.Clock.Now().AddDate(maxYearsAhead, 0, 0); entries[i].RevokedAt.After(limit) || entries[i].ExpiredThrough.After(limit) {
+			return invalidRevocation(fmt.Sprintf("the entry of subject %.100q is dated more than %d years ahead", entries[i].Subject, maxYearsAhead))
+		}
 		if marker, ok := entries[i].Expired(r.Clock); ok {
 			entries[i] = marker // otherwise, an old backup would end sessions until the next call of Expire
 		}
 	}
-	return r.merge(ctx, entries)
+	return r.merge(ctx, by, entries)
 }
 
-func (r *Revocations) merge(ctx context.Context, entries []revocation.Entry) error {
+func (r *Revocations) merge(ctx context.Context, by catalog.Author, entries []revocation.Entry) error {
 	if err := (catalog.MergeRevocations{Entries: entries}).Validate(); err != nil {
 		return invalidRevocation(err.Error())
 	}
 	for _, cmd := range catalog.MergesOf(entries) {
+		cmd.By = by
 		if err := r.Store.MergeRevocations(ctx, cmd); err != nil {
 			return adminError(err)
 		}
@@ -152,7 +160,7 @@ func (r *Revocations) Expire(ctx context.Context) error {
 	for _, list := range r.Store.State().RevocationLists() {
 		markers = append(markers, list.Expired(r.Clock)...)
 	}
-	return r.merge(ctx, markers)
+	return r.merge(ctx, catalog.Author{}, markers)
 }
 
 func invalidRevocation(message string) error {
