@@ -288,7 +288,7 @@ func remedy(err error) string {
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return "the request may have taken effect, and repeating a publish may create duplicates"
 	case isRevoked(err):
-		return "get a newer one; an administrator can see the cutoff with 'felix token revocations'"
+		return "get a newer one"
 	case errors.As(err, &refused) && refused.Retry == wire.RetryFatal:
 		return ""
 	case errors.As(err, &refused) && refused.Code != 0 && errors.Is(refused, client.ErrRetryable):

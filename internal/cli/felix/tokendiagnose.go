@@ -44,10 +44,13 @@ func explainRevocation(s *settings.Settings, err error) error {
 	switch token, parseErr := parseTokenUnverified(s.Token.Value); {
 	case parseErr != nil:
 		return err
+	case strings.HasPrefix(token.Subject, "system:serviceaccount:"):
+		return fmt.Errorf("%w: the token (%s) is for %q; check whether that ServiceAccount or the token's pod was deleted", err, s.Token.From, token.Subject)
 	case token.IssuedAt.IsZero() || token.IssuedAt.After(token.Expires):
 		return fmt.Errorf("%w: the token (%s) of subject %q has no valid iat claim, so it counts as older than every cutoff", err, s.Token.From, token.Subject)
 	default:
-		return fmt.Errorf("%w: the token (%s) of subject %q was issued at %s", err, s.Token.From, token.Subject, token.IssuedAt.UTC().Format(time.RFC3339))
+		return fmt.Errorf("%w: the token (%s) of subject %q was issued at %s, and 'felix token revocations' shows the cutoff",
+			err, s.Token.From, token.Subject, token.IssuedAt.UTC().Format(time.RFC3339))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/cli/settings"
 )
@@ -38,6 +39,21 @@ func TestDiagnoseToken(t *testing.T) {
 		s := &settings.Settings{Token: settings.Value{Value: tc.token, From: "--token"}, Tenant: settings.Value{Value: "shop", From: "--tenant"}}
 		if got := diagnoseToken(s, now); tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+func TestExplainsRevokedToken(t *testing.T) {
+	for claims, want := range map[string]string{
+		`{"sub":"ann","iat":60,"exp":120}`:        "issued at 1970-01-01T00:01:00Z",
+		`{"sub":"ann","exp":120}`:                 "no valid iat claim",
+		`{"sub":"ann","iat":60000,"exp":120}`:     "no valid iat claim",
+		`{"sub":"system:serviceaccount:shop:ci"}`: "ServiceAccount or the token's pod was deleted",
+	} {
+		e := base64.RawURLEncoding.EncodeToString
+		s := &settings.Settings{Token: settings.Value{Value: e([]byte(`{"alg":"EdDSA"}`)) + "." + e([]byte(claims)) + ".AAAA"}}
+		if got := explainAuthError(s, &client.Error{Code: wire.CodeRevoked}).Error(); !strings.Contains(got, want) {
+			t.Errorf("explainAuthError for %s: got %q, want %q", claims, got, want)
 		}
 	}
 }
