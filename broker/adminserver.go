@@ -47,7 +47,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	api.Loading = func() bool { return !b.streamsLoaded.Load() }
 	cfg := admin.Config{
 		Streams: api, Subscriptions: api, Cluster: b.mode.clusterAPI(), Upgrades: b.upgrades,
-		Authorizer: admin.TokenAuthorizer{Verifier: b.tokenVerifier(verifier), SystemTenant: b.cfg.Auth.SystemTenant},
+		Authorizer: b.adminAuthorizer(verifier),
 		Gatherer:   b.cfg.Registry, Readiness: b.readiness, OnRejected: b.metrics.Sessions.ManagementRejected.Inc, Log: b.log,
 	}
 	cfg.Console, cfg.Records = http.HandlerFunc(console.Serve), b.serveAdminRecords

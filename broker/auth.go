@@ -121,7 +121,7 @@ func (b *Broker) closeAuth() {
 }
 
 // tokenVerifier returns a verifier for all configured token types. It passes Felix's own signed tokens to v.
-func (b *Broker) tokenVerifier(v *auth.Verifier) auth.TokenVerifier {
+func (b *Broker) tokenVerifier(v *auth.Verifier) unrevokedTokens {
 	var all auth.TokenVerifier = v
 	if b.kubernetes != nil {
 		all = auth.ByIssuer{Signed: v, Others: b.kubernetes.authenticator}
@@ -129,7 +129,7 @@ func (b *Broker) tokenVerifier(v *auth.Verifier) auth.TokenVerifier {
 	if b.oidc != nil {
 		all = b.oidc.Before(all)
 	}
-	return unrevokedTokens{all}
+	return unrevokedTokens{next: all, relay: b.relay, wait: firstListTimeout}
 }
 
 // streamObject returns the FelixStream that owns a stream. Kubernetes permissions are checked against that object. If

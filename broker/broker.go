@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/access/downstream"
 	"felix.dev/felix/broker/internal/access/oidc"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/memory"
@@ -58,6 +59,7 @@ type Broker struct {
 	api        adminapi.Streams
 	// revocations is nil on a relay.
 	revocations *adminapi.Revocations
+	downstream  *downstream.Tracker
 	// groupServer is server, for the admin API, which starts first.
 	groupServer atomic.Pointer[server.Server]
 	wal         *wal.Log // nil without a data directory, and on a relay

@@ -3,10 +3,12 @@ package broker
 import (
 	"context"
 	"crypto/rand"
+	"strings"
 	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/access/downstream"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	relaybackend "felix.dev/felix/broker/internal/lifecycle/backend/relay"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
@@ -32,9 +34,14 @@ func (r *relayMode) open(ctx context.Context) (err error) {
 	r.id = b.cfg.NodeID + "." + rand.Text()[:8]
 	shard := b.cfg.shardConfig()
 	shard.Clock, shard.Memory = b.clock, b.memory
+	b.downstream = &downstream.Tracker{
+		Self:    r.id,
+		Current: func(tenant string) downstream.Snapshot { return r.upstream.Relay.Revocations(tenant) },
+		Retain:  func(tenant string) func() { return r.upstream.Relay.RetainRevocations(tenant) },
+	}
 	r.upstream, err = relaybackend.New(relay.Config{
 		Client: func(tenant string) (client.Config, error) { return cfg.Upstream.clientConfig(tenant, &b.cfg) },
-		Self:   r.id, Shard: shard,
+		Self:   r.id, Shard: shard, Downstream: b.downstream,
 		IdleTimeout: time.Duration(cfg.IdleTimeout), HistoryReaders: cfg.HistoryReaders, Backfill: cfg.Backfill, RingBytes: cfg.RingBytes,
 		MaxStreams: b.cfg.Limits.MaxStreams, Metrics: b.metrics, Log: b.log,
 	}, r.reconcile)
@@ -71,9 +78,18 @@ func (r *relayMode) clusterAPI() admin.Cluster {
 }
 
 // RevocationList implements revocation.Lists.
-func (*relayMode) RevocationList(string) *revocation.List { return nil }
+func (r *relayMode) RevocationList(tenant string) *revocation.List {
+	return r.upstream.Relay.RevocationList(tenant)
+}
 
-func (r *relayMode) checks() []admin.Check { return []admin.Check{r.upstream.Check()} }
+// checks reports problems with revocation lists separately, because the operator treats those of upstream as unhealthy.
+func (r *relayMode) checks() []admin.Check {
+	checks := []admin.Check{r.upstream.Check()}
+	if _, problems := r.upstream.Relay.RevocationStatus(); len(problems) > 0 {
+		checks = append(checks, admin.Check{Name: "revocations", Ready: true, Message: strings.Join(problems, "; ")})
+	}
+	return checks
+}
 
 func (r *relayMode) drain(ctx context.Context) error {
 	if r.pool != nil {

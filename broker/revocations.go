@@ -2,26 +2,61 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/access/downstream"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/ops/adminapi"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/rules/revocation"
+)
+
+const (
+	// firstListTimeout is how long a token waits on a relay for the tenant's first list. The admin API waits for less,
+	// because it then still reports the relay's status.
+	firstListTimeout, adminListTimeout = 4 * time.Second, time.Second
+	// isolationTime is the age of its catalog at which a cluster member sends polling relays to another broker.
+	isolationTime = 2 * time.Second
 )
 
 // openRevocations creates the admin API's view of the revocation lists in a catalog.
 func (b *Broker) openRevocations(store adminapi.RevocationStore) {
+	instance := rand.Uint64() //nolint:gosec // not a secret
+	b.downstream = &downstream.Tracker{Current: func(tenant string) downstream.Snapshot {
+		age, list := b.revocationAge(), b.mode.RevocationList(tenant)
+		return downstream.Snapshot{List: list, Source: list.Revision(), Instance: instance, Age: age, Isolated: age >= isolationTime}
+	}}
 	b.revocations = &adminapi.Revocations{
 		Store: store, Capabilities: b.capabilities, Clock: b.clock, Loading: func() bool { return !b.streamsLoaded.Load() },
-		Peers: b.api.Peers, Relays: b.unconfirmedRelays, ServiceAccountsByOIDC: b.oidc != nil && b.kubernetes == nil,
+		Peers: b.api.Peers, Relays: b.downstream.Confirm, ServiceAccountsByOIDC: b.oidc != nil && b.kubernetes == nil,
 	}
 }
 
-// unconfirmedRelays implements adminapi.Revocations.Relays.
-func (b *Broker) unconfirmedRelays(context.Context, string) []admin.Unconfirmed { return nil }
+// revocationAge returns the time since the oldest revocation list was known to be current.
+func (b *Broker) revocationAge() (age time.Duration) {
+	if b.relay != nil {
+		age, _ = b.relay.upstream.Relay.RevocationStatus()
+	} else if b.member != nil {
+		age = b.member.catalogAge()
+	}
+	return age
+}
+
+// catalogAge returns the time since the last contact with the metadata leader, or 0 if there was none or m leads.
+func (m *member) catalogAge() time.Duration {
+	if g, ok := m.cluster.Group(catalog.MetadataGroup); ok {
+		if l := g.Leadership(); !l.Leading && !l.LastContact.IsZero() {
+			return time.Since(l.LastContact)
+		}
+	}
+	return 0
+}
 
 // watchRevocation implements auth.Config.WatchRevocation.
 func (b *Broker) watchRevocation(p *auth.Principal, issued time.Time) func() bool {
@@ -44,21 +79,88 @@ func (b *Broker) expireRevocations(ctx context.Context) {
 }
 
 // unrevokedTokens rejects revoked tokens. It wraps every other verifier, so that no cache or token type can bypass it.
-type unrevokedTokens struct{ next auth.TokenVerifier }
+type unrevokedTokens struct {
+	next  auth.TokenVerifier
+	relay *relayMode    // nil on a broker
+	wait  time.Duration // for a relay's first list
+}
 
 // Verify implements auth.TokenVerifier.
 func (u unrevokedTokens) Verify(ctx context.Context, tenant, token string) (*auth.Principal, error) {
-	return u.check(u.next.Verify(ctx, tenant, token))
+	p, err := u.next.Verify(ctx, tenant, token)
+	return u.check(ctx, p, err)
 }
 
 // VerifyBearer implements auth.TokenVerifier.
 func (u unrevokedTokens) VerifyBearer(ctx context.Context, token string) (*auth.Principal, error) {
-	return u.check(u.next.VerifyBearer(ctx, token))
+	p, err := u.next.VerifyBearer(ctx, token)
+	return u.check(ctx, p, err)
 }
 
-func (unrevokedTokens) check(p *auth.Principal, err error) (*auth.Principal, error) {
-	if err == nil && p.Ended() == auth.ReasonRevoked {
+func (u unrevokedTokens) check(ctx context.Context, p *auth.Principal, err error) (*auth.Principal, error) {
+	if err != nil {
+		return nil, err
+	}
+	if u.relay != nil && !p.Judged() {
+		if err := u.relay.upstream.Relay.AwaitRevocations(ctx, p.Tenant, u.wait); err != nil {
+			return nil, &auth.UndecidedError{What: "token", RetryAfter: time.Second, Err: err}
+		}
+	}
+	if p.Ended() == auth.ReasonRevoked {
 		return nil, &auth.Error{Reason: auth.ReasonRevoked}
 	}
-	return p, err
+	return p, nil
+}
+
+// adminAuthorizer returns the authorizer of the admin API.
+func (b *Broker) adminAuthorizer(v *auth.Verifier) admin.Authorizer {
+	tokens := b.tokenVerifier(v)
+	tokens.wait = adminListTimeout
+	checked := admin.TokenAuthorizer{Verifier: tokens, SystemTenant: b.cfg.Auth.SystemTenant}
+	if b.relay == nil {
+		return checked
+	}
+	return relayAuthorizer{checked, admin.TokenAuthorizer{Verifier: tokens.next, SystemTenant: checked.SystemTenant}}
+}
+
+// relayAuthorizer lets a token read a relay's status before the tenant's first list arrives, because the status explains
+// why the upstream is unreachable.
+type relayAuthorizer struct{ checked, unchecked admin.TokenAuthorizer }
+
+// Authorize implements admin.Authorizer.
+func (a relayAuthorizer) Authorize(ctx context.Context, token string) (admin.Principal, error) {
+	p, err := a.checked.Authorize(ctx, token)
+	if _, awaitsList := errors.AsType[*stream.Error](err); !awaitsList {
+		return p, err
+	}
+	p, _ = a.unchecked.Authorize(ctx, token) // after an error, p is nil
+	if viewer, ok := p.(clusterViewer); ok {
+		return statusOnly{viewer, err}, nil
+	}
+	return nil, err
+}
+
+type clusterViewer interface {
+	ID() string
+	AllowsCluster(ctx context.Context, change bool) (bool, error)
+}
+
+// statusOnly is an admin.Principal for which every permission except viewing the cluster is undecided.
+type statusOnly struct {
+	clusterViewer
+
+	undecided error
+}
+
+// Allows implements admin.Principal.
+func (s statusOnly) Allows(context.Context, auth.Action, admin.Name) (bool, error) {
+	return false, s.undecided
+}
+
+// AllowsCluster reports whether the principal may view the cluster, unless change is set.
+func (s statusOnly) AllowsCluster(ctx context.Context, change bool) (bool, error) {
+	if change {
+		return false, s.undecided
+	}
+	return s.clusterViewer.AllowsCluster(ctx, false)
 }

@@ -196,6 +196,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 	if b.relay == nil {
 		cfg.KeyRouting = b.api
 	}
+	cfg.Downstream = b.downstream
 	b.mode.configureServer(cfg)
 	if err := b.openClientAuth(cfg); err != nil {
 		return err
@@ -222,6 +223,9 @@ func (b *Broker) openServer(ctx context.Context) error {
 		if err := b.metrics.CollectOIDC(func() int { return len(b.oidc.Problems()) }); err != nil {
 			return err
 		}
+	}
+	if err := b.metrics.CollectRevocationAge(b.revocationAge); err != nil {
+		return err
 	}
 	if err := b.metrics.CollectGrowth(b.measureGrowth); err != nil {
 		return err

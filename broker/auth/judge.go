@@ -121,3 +121,22 @@ func (p *Principal) DecideCluster(ctx context.Context, change bool) (Decision, e
 	}
 	return p.judge.JudgeCluster(ctx, change)
 }
+
+// DecideRevocations decides whether the principal may read the revocation list of p.Tenant, which requires a permission
+// on the whole tenant. A Judge grants it through a method JudgeTenantRead, or by allowing to view the cluster.
+func (p *Principal) DecideRevocations(ctx context.Context) (Decision, error) {
+	if !p.Judged() {
+		everyStream := StreamResource(p.Tenant, "*", "*") // only a wildcard matches an asterisk
+		return Decision{
+			Allowed: p.Allows(StreamRead, everyStream) || p.Allows(StreamManage, everyStream) || p.Allows(TenantManage, "tenant:"+p.Tenant),
+		}, nil
+	}
+	if j, ok := p.judge.(interface {
+		JudgeTenantRead(context.Context, string) (Decision, error)
+	}); ok {
+		if d, err := j.JudgeTenantRead(ctx, p.Tenant); err != nil || d.Allowed {
+			return d, err
+		}
+	}
+	return p.judge.JudgeCluster(ctx, false)
+}

@@ -114,6 +114,15 @@ func (j *authorizer) JudgeStream(ctx context.Context, action auth.Action, s auth
 	return j.decide(ctx, verbs, resourceOf(action), o.namespace, o.name)
 }
 
+// JudgeTenantRead implements auth.Principal.DecideRevocations. It requires the permission to read every FelixStream in
+// the namespace that has the tenant's name.
+func (j *authorizer) JudgeTenantRead(ctx context.Context, tenant string) (auth.Decision, error) {
+	if tenant == "" || len(tenant) > maxName { // an empty namespace would mean all namespaces
+		return auth.Decision{}, nil
+	}
+	return j.authenticator.decideAny(ctx, j.user, verbsOf(auth.StreamRead), streamResource, tenant, "")
+}
+
 // JudgeCluster implements auth.Judge. On the FelixBroker, "get" allows viewing and "manage" also allows changes.
 func (j *authorizer) JudgeCluster(ctx context.Context, change bool) (auth.Decision, error) {
 	c := &j.authenticator.cfg

@@ -41,3 +41,17 @@ func TestReadVerbOnANamespaceNeedsNoReviewPerStream(t *testing.T) {
 		t.Errorf("got %v after %d reviews", err, reviews)
 	}
 }
+
+func TestRevocationListRequiresReadingTheWholeNamespace(t *testing.T) {
+	for grant, want := range map[string]bool{"subscribe shop/": true, "read shop/": true, "subscribe shop/orders": false, "subscribe other/": false, "publish shop/": false} {
+		w := newTestEnv(t)
+		w.api.allowed[app+" "+grant] = true
+		p := w.principal(w.userToken(app), "shop")
+		if d, err := p.DecideRevocations(t.Context()); err != nil || d.Allowed != want {
+			t.Errorf("%s: got %v and error %v, want %v", grant, d.Allowed, err, want)
+		}
+		if d, err := p.ReadOnly(orders, time.Now().Add(time.Hour)).DecideRevocations(t.Context()); err != nil || d.Allowed {
+			t.Errorf("read token of %s: got %v and error %v, want a denial", grant, d.Allowed, err)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"felix.dev/felix/broker/internal/access/downstream"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
@@ -27,6 +28,8 @@ type Config struct {
 	// Grown is called after a stream's shards or epochs changed. It must not block. If it is nil, the stream is closed
 	// instead, and reopened on its next use.
 	Grown func(*Stream)
+	// Downstream tracks the relays below this one. If it is nil, the relay does not follow revocation lists.
+	Downstream *downstream.Tracker
 
 	// IdleTimeout is how long an unused feed, stream or upstream client stays open. The default is 1 minute.
 	IdleTimeout time.Duration

@@ -35,6 +35,7 @@ type Relay struct {
 
 	refreshing atomic.Bool // whether refreshStreams is running
 	denials    denialLog
+	pollers    sync.Map // the *poller of each tenant in upstreams, for lookups without mu
 }
 
 // streamEntry is a stream that is being opened or is open.
@@ -206,7 +207,7 @@ func (r *Relay) Trouble() map[string]error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for tenant, u := range r.upstreams {
-		if err := u.connectionError(); err != nil {
+		if err := u.connectionError(); err != nil && !r.isIdle(u, time.Now()) {
 			out[tenant] = err
 		}
 	}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // redialDelay is how long the error of a failed dial is returned without another attempt.
@@ -17,11 +19,12 @@ const redialDelay = 500 * time.Millisecond
 // upstream manages one tenant's client of the upstream brokers. sem guards client and the fields after it.
 type upstream struct {
 	tenant   string
-	sem      chan struct{} // capacity 1; a lock whose wait can be cancelled
-	lastUsed time.Time     // guarded by Relay.mu
+	sem      chan struct{}         // capacity 1; a lock whose wait can be cancelled
+	lastUsed time.Time             // by a request other than a poll; guarded by Relay.mu
+	poller   *poller               // nil without Config.Downstream
+	dialErr  atomic.Pointer[error] // the error of the last dial; nil if it succeeded
 	client   *client.Client
 	failedAt time.Time
-	err      error
 	closed   bool
 }
 
@@ -32,6 +35,11 @@ func (r *Relay) client(ctx context.Context, tenant string) (*client.Client, erro
 	if u == nil {
 		return nil, r.closingError()
 	}
+	return r.connect(ctx, u)
+}
+
+// connect implements client, without counting as a use of u.
+func (r *Relay) connect(ctx context.Context, u *upstream) (*client.Client, error) {
 	select {
 	case u.sem <- struct{}{}:
 	case <-ctx.Done():
@@ -66,7 +74,7 @@ func (r *Relay) dial(u *upstream) (*client.Client, error) {
 	case u.closed:
 		return nil, r.unreachableError(errClientEvicted)
 	case time.Since(u.failedAt) < redialDelay:
-		return nil, u.err
+		return nil, *u.dialErr.Load()
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, openTimeout)
 	defer cancel()
@@ -80,19 +88,26 @@ func (r *Relay) dial(u *upstream) (*client.Client, error) {
 		u.client, err = client.Dial(ctx, cfg)
 	}
 	if err != nil {
-		u.failedAt, u.err = time.Now(), err
-		r.cfg.Log.Warn(r.source()+" cannot be reached", slog.String("tenant", u.tenant), slog.Any("error", err))
+		u.failedAt = time.Now()
+		if last := u.dialErr.Swap(&err); last == nil || (*last).Error() != err.Error() { // a poller dials repeatedly
+			r.cfg.Log.Warn(r.source()+" cannot be reached", slog.String("tenant", u.tenant), slog.Any("error", err))
+		}
 		return nil, err
 	}
-	u.err = nil
+	if u.dialErr.Swap(nil) != nil && u.poller != nil {
+		sleep.Wake(u.poller.dialed)
+	}
 	return u.client, nil
 }
 
 // errNoConnection reports that a client has lost all its connections and is reconnecting.
 var errNoConnection = errors.New("relay: no connection to upstream")
 
-// connectionError returns the reason why upstream is unusable, or nil if it is usable or a dial is in progress.
+// connectionError returns the reason why upstream is unusable, or nil if it is usable or the first dial is in progress.
 func (u *upstream) connectionError() error {
+	if err := u.dialErr.Load(); err != nil {
+		return *err
+	}
 	select {
 	case u.sem <- struct{}{}:
 		defer func() { <-u.sem }()
@@ -102,10 +117,15 @@ func (u *upstream) connectionError() error {
 	if u.client != nil && len(u.client.Connections()) == 0 {
 		return errNoConnection
 	}
-	return u.err
+	return nil
 }
 
+func (u *upstream) pinned() bool { return u.poller != nil && u.poller.pinned.Load() }
+
 func (u *upstream) close() {
+	if u.poller != nil {
+		u.poller.stop()
+	}
 	u.sem <- struct{}{}
 	defer func() { <-u.sem }()
 	u.closed = true
@@ -125,16 +145,29 @@ var errClientEvicted = errors.New("relay: the connection was abandoned")
 func (r *Relay) upstream(tenant string) *upstream {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	u := r.upstreamLocked(tenant)
+	if u != nil {
+		u.lastUsed = time.Now()
+	}
+	return u
+}
+
+func (r *Relay) upstreamLocked(tenant string) *upstream {
 	u := r.upstreams[tenant]
 	if u == nil && !r.closed {
 		r.evictIdleClient()
 		u = &upstream{tenant: tenant, sem: make(chan struct{}, 1)}
 		r.upstreams[tenant] = u
-	}
-	if u != nil {
-		u.lastUsed = time.Now()
+		if r.cfg.Downstream != nil {
+			r.startPoller(u)
+		}
 	}
 	return u
+}
+
+// isIdle reports whether a tenant has no open stream and its client has been unused for IdleTimeout. The caller holds mu.
+func (r *Relay) isIdle(u *upstream, now time.Time) bool {
+	return r.tenantRefs[u.tenant] == 0 && now.Sub(u.lastUsed) > r.cfg.IdleTimeout
 }
 
 // evictIdleClient closes the least recently used idle client if there are maxIdleClients of them. The caller holds mu.
@@ -142,7 +175,7 @@ func (r *Relay) evictIdleClient() {
 	idle := 0
 	var oldest *upstream
 	for tenant, u := range r.upstreams {
-		if r.tenantRefs[tenant] > 0 {
+		if r.tenantRefs[tenant] > 0 || u.pinned() {
 			continue
 		}
 		idle++
@@ -156,12 +189,12 @@ func (r *Relay) evictIdleClient() {
 	}
 }
 
-// closeIdleClients closes the clients of tenants that have no open stream and have been unused for IdleTimeout.
+// closeIdleClients closes the idle clients whose revocation lists no session needs.
 func (r *Relay) closeIdleClients(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for tenant, u := range r.upstreams {
-		if r.tenantRefs[tenant] == 0 && now.Sub(u.lastUsed) > r.cfg.IdleTimeout && !r.closed {
+		if r.isIdle(u, now) && !u.pinned() && !r.closed {
 			delete(r.upstreams, tenant)
 			r.tasks.Go(u.close)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/access/downstream"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/protocol/kafka"
@@ -92,6 +93,8 @@ type Config struct {
 	KeyRouting service.KeyRouting
 	// RelayID is the unique name of this relay. It is empty if the broker is not a relay.
 	RelayID string
+	// Downstream serves revocation lists to relays. If it is nil, their requests are unsupported.
+	Downstream *downstream.Tracker
 
 	// Cluster reports that there are other brokers to forward publishes and redirect clients to.
 	Cluster bool
@@ -322,7 +325,7 @@ func (c *Config) serviceConfig() *service.Config {
 		IngressShare: c.ingressShare, PartialFrameShare: c.partialFrameShare,
 		PartialFrameBytes: c.PartialFrameBytes, AuthTimeout: c.AuthTimeout, PrepareWait: c.PrepareWait,
 		PublishIngressWait: c.PublishIngressWait, OverloadRetry: c.OverloadRetry, KafkaCoordinator: c.KafkaCoordinator, KafkaStore: c.KafkaStore,
-		Followers:   c.Followers,
+		Followers: c.Followers, Downstream: c.Downstream,
 		TenantLimit: func(tenant string) service.TenantLimit { return service.TenantLimit(c.TenantLimits.forTenant(tenant)) },
 	}
 	if c.Describe != nil {

@@ -1,4 +1,5 @@
 # Allows the relays in felixbroker-relays.yaml to publish and subscribe to every stream and cache in the namespace.
+# Subscribing to every stream also lets the relays fetch the revocation list.
 # The operator does not grant this automatically. Relays also authorize each client individually.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

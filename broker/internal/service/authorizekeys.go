@@ -68,8 +68,8 @@ func (c *Call) authorize() (e *stream.Error) {
 		e = c.session.authorizeAnyKey(&c.Target)
 	case *wire.KafkaGroup:
 		e = c.session.authorizeKafkaGroup(m)
-	case *wire.KafkaTopicList: // the handler filters the response
-		if m.TenantID != c.principal.Tenant {
+	case *wire.KafkaTopicList, *wire.RevocationFetch: // the handler filters the response or checks the permission
+		if c.Target.Tenant != c.principal.Tenant {
 			e = forbiddenTenant()
 		}
 	default:

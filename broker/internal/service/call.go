@@ -40,6 +40,7 @@ type Call struct {
 	subject   string
 	connOrder uint64
 	hops      uint8
+	forwarded bool
 
 	// ID matches the response to its request on a multiplexed stream. It is 0 on other streams.
 	ID uint64
@@ -81,6 +82,9 @@ func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 	if e := c.authorize(); e != nil {
 		c.auditRejection(e)
 		return nil, e
+	}
+	if c.forwarded && c.handler.Action != "" {
+		c.session.conn.noteRelay(c.principal, "")
 	}
 	response, err := c.admitAuthorized(pending)
 	if response != nil || err != nil {

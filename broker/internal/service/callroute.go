@@ -18,7 +18,7 @@ var ErrRedirect = errors.New("service: another broker leads the shard")
 func (c *Call) SetOrigin(o *wire.Origin) {
 	// Releases up to 0.3.0 forward the second word as the client sent it.
 	c.Offer = wire.Offer{Negotiated: true, Flags: o.Flags, Features: o.Features, FeaturesHi: o.FeaturesHi.Resolve("")}
-	c.connOrder, c.hops = o.Connection, o.Hops
+	c.connOrder, c.hops, c.forwarded = o.Connection, o.Hops, true
 	if c.session.conn.IsPeer() {
 		c.subject = o.Subject
 		return
@@ -102,7 +102,7 @@ func (c *Call) tryInline() wire.Message {
 
 // route serves, redirects or forwards the call, and waits while its shard has no leader.
 func (c *Call) route(ctx context.Context) (response wire.Message, err error) {
-	if c.svc.isRelay() {
+	if c.svc.isRelay() && !c.handler.local {
 		return c.forward(ctx)
 	}
 	shutdown := c.svc.awaitLeader(ctx, c.LeaderWait, func() bool {

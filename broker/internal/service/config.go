@@ -8,6 +8,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/access/downstream"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/state/kafkagroups"
@@ -57,6 +58,7 @@ type Config struct {
 
 	KafkaCoordinator func() (other *stream.Elsewhere, term uint64)
 	KafkaStore       *kafkagroups.Store
+	Downstream       *downstream.Tracker
 
 	NodeID, Advertise, RelayID                                                 string
 	Cluster, RecordPublishers, KeepExpiredSessions                             bool

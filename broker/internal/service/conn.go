@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"felix.dev/felix/broker/auth"
@@ -30,6 +31,8 @@ type Conn struct {
 	id    uint64
 	order uint64  // connect time in Unix nanoseconds, which orders connections across brokers
 	peer  *tenant // pseudo-tenant that a peer broker's usage is charged to; nil for a client
+
+	fromRelay atomic.Bool // whether Config.Downstream may have a record of the connection
 
 	ingress  Budget // memory of received publishes, and of small ones still being received
 	uploads  Budget // memory of large frames that are still being received
@@ -97,6 +100,9 @@ func (c *Conn) ReservedBytes() int64 {
 func (c *Conn) Close() {
 	c.feeders.Wait()
 	c.leaveTenants()
+	if c.svc.Downstream != nil && c.fromRelay.Load() {
+		c.svc.Downstream.Forget(c.id)
+	}
 	c.svc.mu.Lock()
 	delete(c.svc.conns, c)
 	c.svc.mu.Unlock()

@@ -43,6 +43,9 @@ func (s *Session) Describe(name stream.Name, via []string) (d Description, e *st
 	if e := s.AuthorizeDescribe(name); e != nil {
 		return d, e
 	}
+	if len(via) > 0 {
+		s.conn.noteRelay(s.principal, via[len(via)-1])
+	}
 	d, err := s.svc.Describe(name, via)
 	return d, ignoreNotFound(err)
 }

@@ -31,6 +31,8 @@ type TypedHandler[M wire.ShardRequest] struct {
 	validate      func(M) error // if set, checks the request before it is routed
 	// confirmsMissing is set if a stale catalog must not make the request report its stream or shard as missing.
 	confirmsMissing bool
+	// local is set if a relay serves the request itself instead of forwarding it.
+	local bool
 	// locate, if set, sets the Location of a request that no shard serves. Leader is nil if this broker serves it.
 	locate func(*Call) error
 	// filter, if set, removes the parts of a local or forwarded response that the session may not see.
@@ -46,7 +48,7 @@ type FinishFunc func(c *Call, response wire.Message, err error)
 func (h TypedHandler[M]) Untyped() *Handler {
 	untyped := &Handler{
 		Features: h.Features, FeaturesHi: h.FeaturesHi, Action: h.Action, ServeAll: h.ServeAll,
-		needsLog: h.needsLog, confirmsMissing: h.confirmsMissing, responseBytes: h.responseBytes, locate: h.locate, filter: h.filter,
+		needsLog: h.needsLog, confirmsMissing: h.confirmsMissing, responseBytes: h.responseBytes, local: h.local, locate: h.locate, filter: h.filter,
 		Serve: func(ctx context.Context, c *Call, m wire.ShardRequest) (response wire.Message, err error) {
 			if h.ServeAll == nil {
 				return h.Serve(ctx, c, As[M](m))

@@ -111,6 +111,9 @@ func (s *Session) tokenError(err error) *stream.Error {
 		e := &stream.Error{Code: wire.CodeInternal, Retry: wire.RetryNow, Message: "the token could not be checked", Err: err}
 		if u := auth.AsUndecided(err); u != nil {
 			e.Retry, e.RetryAfter = wire.RetryAfter, u.RetryAfter
+			if own, ok := errors.AsType[*stream.Error](u.Err); ok { // a relay waits for its upstream
+				e.Code, e.Reason, e.Message = own.Code, own.Reason, own.Message
+			}
 		}
 		return e
 	}

@@ -196,6 +196,14 @@ groups:
           summary: Broker {{ $labels.namespace }}/{{ $labels.pod }} cannot fetch the keys of {{ $value }} OIDC issuers.
           description: Tokens signed with a new key are rejected. After a restart, the broker rejects all tokens of these issuers. Check the broker log.
           runbook: docs/operations/alerts.md#felixoidckeysunavailable
+      - alert: FelixRevocationListStale
+        expr: felix_revocation_list_age_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Broker or relay {{ $labels.namespace }}/{{ $labels.pod }} cannot refresh its revocation lists.
+          description: It still accepts the tokens of users that were revoked since. Check its connection to the upstream or the metadata leader.
+          runbook: docs/operations/alerts.md#felixrevocationliststale
       # Every broker exports the groups of a PostgreSQL stream, so the group alerts take the maximum of each shard.
       - alert: FelixConsumerGroupLagging
         expr: |-

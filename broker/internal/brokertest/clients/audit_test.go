@@ -48,7 +48,7 @@ func TestEveryNativeManagementRequestIsAudited(t *testing.T) {
 	p := n.peer()
 	dataActions := []auth.Action{auth.StreamPublish, auth.StreamRead, auth.StreamSubscribe, auth.GroupConsume, auth.CacheRead, auth.CacheWrite}
 	// The Kafka test covers the operations of kafka_group.
-	withoutAction := []string{"kafka_group", "kafka_topic_list"}
+	withoutAction := []string{"kafka_group", "kafka_topic_list", "revocation_fetch"}
 	for name, h := range service.Handlers {
 		if slices.Contains(dataActions, h.Action) || slices.Contains(withoutAction, name) {
 			continue

@@ -119,6 +119,8 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 		"felix_clock_unconfirmed_downtime_seconds", "felix_clock_offset_seconds", "felix_clock_problem",
 		// TestFetchersShareOneEncoding in package kafka checks these.
 		"felix_kafka_connections", "felix_kafka_requests_total", "felix_kafka_fetched_bytes_total", "felix_kafka_encoded_bytes_total",
+		// TestPartitionedRelayKeepsItsRevocations checks this one.
+		"felix_revocation_list_age_seconds",
 		// TestRelayMetrics covers the relay metrics.
 		"felix_relay_streams", "felix_relay_upstream_subscriptions", "felix_relay_history_subscriptions", "felix_relay_records_total",
 		"felix_relay_bytes_total", "felix_relay_upstream_lost_total", "felix_relay_publishes_total",

@@ -6,11 +6,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/access/downstream"
+	"felix.dev/felix/broker/wire"
 )
 
 const (
@@ -19,7 +22,7 @@ const (
 	relayConfirmTimeout, peerConfirmTimeout = 5 * time.Second, 6 * time.Second
 )
 
-// confirmRequest asks a broker to apply the catalog up to Index, and to return its relays that lack the tenant's list.
+// confirmRequest asks a broker to apply the catalog up to Index, and to report whether its relays have the tenant's list.
 type confirmRequest struct {
 	Tenant string `json:"tenant"`
 	Index  uint64 `json:"index"`
@@ -53,25 +56,49 @@ func (r *Revocations) confirm(ctx context.Context, st *catalog.State, tenant str
 	ctx, cancel := context.WithTimeout(ctx, peerConfirmTimeout)
 	defer cancel()
 	brokers := st.Brokers()
-	results := make([][]admin.Unconfirmed, len(brokers)+1)
+	relays, failures := make([][]wire.RelayReport, len(brokers)+1), make([]error, len(brokers))
 	var calls sync.WaitGroup
 	for i := range brokers {
 		if node := brokers[i].NodeID; node != r.Peers.Node {
 			calls.Go(func() {
-				if err := r.Peers.Transport.Call(ctx, node, methodConfirmRevocations, confirmRequest{tenant, st.Version()}, &results[i]); err != nil {
-					results[i] = []admin.Unconfirmed{{Kind: "broker", Name: node, Reason: err.Error()}}
-				}
+				failures[i] = r.Peers.Transport.Call(ctx, node, methodConfirmRevocations, confirmRequest{tenant, st.Version()}, &relays[i])
 			})
 		}
 	}
 	local, stop := context.WithTimeout(ctx, relayConfirmTimeout)
 	defer stop()
-	results[len(brokers)] = r.Relays(local, tenant)
+	relays[len(brokers)] = r.Relays(local, tenant)
 	calls.Wait()
-	all := slices.Concat(results...)
-	order := func(a, b admin.Unconfirmed) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	var all []admin.Unconfirmed
+	for i, err := range failures {
+		if err != nil {
+			all = append(all, admin.Unconfirmed{Kind: "broker", Name: brokers[i].NodeID, Reason: err.Error()})
+		}
 	}
-	slices.SortStableFunc(all, order)
-	return slices.CompactFunc(all, func(a, b admin.Unconfirmed) bool { return order(a, b) == 0 })
+	for _, relay := range downstream.Combine(slices.Concat(relays...)) { // a relay polls only one of its brokers
+		if relay.State != downstream.Confirmed {
+			all = append(all, unconfirmedRelay(relay))
+		}
+	}
+	slices.SortStableFunc(all, func(a, b admin.Unconfirmed) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+func unconfirmedRelay(r wire.RelayReport) admin.Unconfirmed {
+	node := r.ID
+	if i := strings.LastIndexByte(node, '.'); i > 0 { // a relay's id is its node id with a random suffix
+		node = node[:i]
+	}
+	reason := "did not confirm in time"
+	switch r.State {
+	case downstream.Omitted:
+		return admin.Unconfirmed{Kind: "relay", Name: "(others)", Reason: "too many relays are connected to check them all"}
+	case downstream.Denied:
+		reason = "may not fetch the list; allow its upstream token to read every stream of the tenant"
+	case downstream.Silent:
+		reason = "does not fetch the list; upgrade it, and allow its upstream token to read every stream of the tenant"
+	}
+	return admin.Unconfirmed{Kind: "relay", Name: cmp.Or(node, r.Host), Reason: "the relay at " + r.Host + " " + reason}
 }

@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/wallclock"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/rules/revocation"
 )
 
@@ -40,8 +41,8 @@ type Revocations struct {
 	// Peers is nil on a standalone broker.
 	Peers *Peers
 	// Relays waits until the relays that are connected to this broker have the tenant's current list, or until ctx ends.
-	// It returns those that do not have it.
-	Relays func(ctx context.Context, tenant string) []admin.Unconfirmed
+	// It returns the state of each.
+	Relays func(ctx context.Context, tenant string) []wire.RelayReport
 	// ServiceAccountsByOIDC is set if the tokens of ServiceAccounts can only be OIDC tokens, which are revocable.
 	ServiceAccountsByOIDC bool
 }

@@ -1,0 +1,271 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/internal/access/downstream"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/sleep"
+	"felix.dev/felix/internal/rules/revocation"
+)
+
+const (
+	// pollRetry is the delay after a failed poll. declinedRetry replaces it if upstream has never given the relay a list.
+	pollRetry, declinedRetry = 500 * time.Millisecond, 30 * time.Second
+	// reportDelay is how long a relay waits before it reports upstream that the relays below it are behind.
+	reportDelay = 200 * time.Millisecond
+	// maxRevocations limits a tenant's revocations. It exceeds a broker's limit, because a lift can arrive late.
+	maxRevocations = 4 * revocation.MaxEntries
+)
+
+// poller follows a tenant's revocation list for as long as the tenant has an upstream client.
+type poller struct {
+	state    atomic.Pointer[listState] // only the poller's goroutine stores it
+	answered chan struct{}             // closed once the state is not Pending
+	dialed   chan struct{}             // ends the delay after an error
+	// pinned is set once a revocable token of the tenant was verified. Its sessions can be idle for any time, so the
+	// client then stays open. The configuration limits the tenants of such tokens.
+	pinned atomic.Bool
+	stop   context.CancelFunc
+}
+
+// listState is the immutable result of the polls so far.
+type listState struct {
+	downstream.Snapshot // without Age
+
+	revision  uint64    // of the last upstream list that was merged completely
+	currentAt time.Time // when the list was known to be current; zero if upstream has never sent one
+	err       error     // the error of the last poll
+}
+
+// startPoller starts the poller of a new upstream entry. The caller holds mu.
+func (r *Relay) startPoller(u *upstream) {
+	ctx, stop := context.WithCancel(r.ctx)
+	p := &poller{answered: make(chan struct{}), dialed: make(chan struct{}, 1), stop: stop}
+	p.state.Store(&listState{Snapshot: downstream.Snapshot{Pending: true, Instance: rand.Uint64()}}) //nolint:gosec // not a secret
+	u.poller = p
+	r.pollers.Store(u.tenant, p)
+	r.tasks.Go(func() {
+		defer r.pollers.CompareAndDelete(u.tenant, p)
+		r.poll(ctx, u)
+	})
+}
+
+func (r *Relay) poll(ctx context.Context, u *upstream) {
+	p := u.poller
+	for wait := reportDelay; ctx.Err() == nil; {
+		before := p.state.Load()
+		err := r.fetchList(ctx, u, wait)
+		if err != nil && ctx.Err() == nil {
+			r.notePollError(u, err)
+		}
+		now := p.state.Load()
+		if before.Pending && !now.Pending {
+			close(p.answered)
+		}
+		r.cfg.Downstream.Wake(u.tenant)
+		switch {
+		case err != nil && now.Declined && now.currentAt.IsZero():
+			_ = sleep.UntilWoken(ctx, declinedRetry, p.dialed) // the loop checks ctx
+		case err != nil && now.Declined:
+			_ = sleep.UntilWoken(ctx, downstream.MaxWait, p.dialed)
+		case err != nil:
+			_ = sleep.UntilWoken(ctx, pollRetry, p.dialed)
+		case now.Pending: // short polls carry the reports that reveal a loop
+			wait = min(2*wait, downstream.MaxWait)
+		default:
+			wait = r.nextWait(ctx, u.tenant, now.Source != before.Source)
+		}
+	}
+}
+
+// nextWait returns the length of the next poll. It is short while a relay below is behind, because only a new request
+// can report its confirmation. After a change, nextWait first gives those relays time to confirm.
+func (r *Relay) nextWait(ctx context.Context, tenant string, changed bool) time.Duration {
+	if changed {
+		ctx, cancel := context.WithTimeout(ctx, reportDelay)
+		defer cancel()
+		r.cfg.Downstream.Confirm(ctx, tenant)
+	}
+	source := r.Revocations(tenant).Source
+	if slices.ContainsFunc(r.cfg.Downstream.Reports(tenant), func(b wire.RelayReport) bool { return b.State == downstream.Polling && b.Source != source }) {
+		return reportDelay
+	}
+	return downstream.MaxWait
+}
+
+// fetchList polls upstream once, and merges all pages of the response. A merge removes no revocation, so a lagging
+// upstream broker cannot readmit a user.
+func (r *Relay) fetchList(ctx context.Context, u *upstream, wait time.Duration) error {
+	c, err := r.connect(ctx, u)
+	if err != nil {
+		return err
+	}
+	st := *u.poller.state.Load()
+	m := wire.RevocationFetch{
+		TenantID: u.tenant, Relay: r.cfg.Self, Revision: st.revision, Source: st.Source, WaitMS: uint32(wait.Milliseconds()), Initial: st.Pending || st.err != nil,
+	}
+	var first *wire.RevocationPage
+	for {
+		m.Downstream = r.cfg.Downstream.Reports(u.tenant)
+		response, err := c.Request(ctx, new(m), nil)
+		if err != nil {
+			return err
+		}
+		page, ok := response.(*wire.RevocationPage)
+		if !ok {
+			return fmt.Errorf("unexpected response %.40q", response.MessageType())
+		}
+		if page.Pending {
+			return nil
+		}
+		entries, err := downstream.Entries(page, u.tenant, m.After)
+		if err != nil {
+			return err
+		}
+		if len(entries) > 0 {
+			st.List = st.List.Merge(entries...)
+		}
+		if st.List.Active() > maxRevocations {
+			return fmt.Errorf("the list exceeds %d revocations; restart the relay", maxRevocations)
+		}
+		switch first = cmp.Or(first, page); {
+		case page.Instance != first.Instance: // the client has moved to a broker whose list may be older
+			first, m.After = nil, ""
+		case page.More:
+			m.After = entries[len(entries)-1].Subject
+		default: // later pages come from later lists, so the relay now has at least the first page's list
+			u.poller.state.Store(st.completed(first))
+			return nil
+		}
+		u.poller.state.Store(new(st))
+	}
+}
+
+func (s *listState) completed(first *wire.RevocationPage) *listState {
+	next := *s
+	next.revision, next.Source, next.Pending, next.Declined, next.err = first.Revision, first.Source, false, first.Declined, nil
+	if !first.Declined || first.AgeMS > 0 {
+		next.currentAt = time.Now().Add(-time.Duration(min(first.AgeMS, 1<<40)) * time.Millisecond)
+	}
+	return &next
+}
+
+// notePollError stores the error of a poll. If upstream will not send the list, that counts as its answer, because older
+// upstreams and narrow tokens must keep working.
+func (r *Relay) notePollError(u *upstream, err error) {
+	st := *u.poller.state.Load()
+	declined := isUnsupported(err) || r.asDenial(err) != nil || r.toStreamError(err).Reason == "relay_loop"
+	if declined && !st.Declined && u.poller.pinned.Load() {
+		r.cfg.Log.Warn("upstream does not send the revocation list, so new revocations do not apply on this relay",
+			slog.String("tenant", u.tenant), slog.Any("error", err))
+	}
+	st.err, st.Declined, st.Pending = err, st.Declined || declined, st.Pending && !declined
+	u.poller.state.Store(&st)
+}
+
+func (r *Relay) pollerOf(tenant string) *poller {
+	v, _ := r.pollers.Load(tenant)
+	p, _ := v.(*poller)
+	return p
+}
+
+// RevocationList returns the relay's copy of a tenant's list. It does not block.
+func (r *Relay) RevocationList(tenant string) *revocation.List {
+	if p := r.pollerOf(tenant); p != nil {
+		return p.state.Load().List
+	}
+	return nil
+}
+
+// Revocations implements downstream.Tracker.Current.
+func (r *Relay) Revocations(tenant string) downstream.Snapshot {
+	p := r.pollerOf(tenant)
+	if p == nil {
+		return downstream.Snapshot{Pending: true}
+	}
+	st := p.state.Load()
+	s := st.Snapshot
+	s.Age = st.age()
+	return s
+}
+
+func (s *listState) age() time.Duration {
+	if s.currentAt.IsZero() {
+		return 0
+	}
+	return time.Since(s.currentAt)
+}
+
+// RetainRevocations implements downstream.Tracker.Retain.
+func (r *Relay) RetainRevocations(tenant string) (release func()) {
+	r.upstream(tenant)
+	return r.retainClient(tenant)
+}
+
+// AwaitRevocations makes the relay follow a tenant's list from now on, and waits for upstream's first answer. Call it
+// only for a verified token. An error is a *stream.Error.
+func (r *Relay) AwaitRevocations(ctx context.Context, tenant string, limit time.Duration) error {
+	p := r.pollerOf(tenant)
+	if p == nil || !p.pinned.Load() {
+		if p = r.pin(tenant); p == nil {
+			return r.closingError()
+		}
+	}
+	if isClosed(p.answered) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	select {
+	case <-p.answered:
+		return nil
+	case <-ctx.Done():
+		return &stream.Error{
+			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonUpstream, Err: p.state.Load().err,
+			Message: "upstream cannot be reached, and the relay does not have the tenant's revocation list yet",
+		}
+	}
+}
+
+func (r *Relay) pin(tenant string) *poller {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	u := r.upstreamLocked(tenant)
+	if u == nil {
+		return nil
+	}
+	u.poller.pinned.Store(true)
+	return u.poller
+}
+
+var errDeclinedAbove = errors.New("an upstream relay does not receive the list")
+
+// RevocationStatus returns the age of the oldest list that tokens are checked against, and the problems with those lists.
+func (r *Relay) RevocationStatus() (age time.Duration, problems []string) {
+	for tenant := range r.pollers.Range {
+		name, _ := tenant.(string)
+		p := r.pollerOf(name)
+		if p == nil || !p.pinned.Load() {
+			continue
+		}
+		st := p.state.Load()
+		switch age = max(age, st.age()); {
+		case st.Pending:
+			problems = append(problems, fmt.Sprintf("tenant %s: tokens are not accepted until upstream sends the revocation list", name))
+		case st.err != nil || st.Declined:
+			problems = append(problems, fmt.Sprintf("tenant %s: new revocations do not apply: %v", name, cmp.Or(st.err, errDeclinedAbove)))
+		}
+	}
+	slices.Sort(problems)
+	return age, problems
+}

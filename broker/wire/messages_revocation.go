@@ -1,0 +1,82 @@
+package wire
+
+import "time"
+
+// Relays use these messages to copy a tenant's revocation list. They have no feature bit: an older broker responds with
+// Unsupported.
+var _ = register(
+	func() Message { return new(RevocationFetch) },
+	func() Message { return new(RevocationPage) },
+)
+
+// RevocationFetch requests the changes to a tenant's revocation list. The response is RevocationPage.
+type RevocationFetch struct {
+	TenantID string `json:"tenant_id"`
+	// Relay is the sender's id, as in StreamShards.Via.
+	Relay string `json:"relay"`
+	// Revision and Source are those of the last list that the sender has merged completely.
+	Revision uint64 `json:"revision,omitempty"`
+	Source   uint64 `json:"source,omitempty"`
+	// After is the last subject of the previous page. It is empty for the first page.
+	After string `json:"after,omitempty"`
+	// WaitMS is how long the receiver may wait for a list with another Revision or Source.
+	WaitMS uint32 `json:"wait_ms,omitempty"`
+	// Initial reports that the sender has no list yet, so the receiver responds as soon as it has one.
+	Initial bool `json:"initial,omitempty"`
+	// Downstream lists the relays below the sender.
+	Downstream []RelayReport `json:"downstream,omitempty"`
+}
+
+// MessageType returns "revocation_fetch".
+func (*RevocationFetch) MessageType() string { return "revocation_fetch" }
+
+// Target implements ShardRequest. It names no stream, because any broker serves the request.
+func (m *RevocationFetch) Target() Target {
+	return Target{Tenant: m.TenantID, Repeatable: true, Wait: time.Duration(m.WaitMS) * time.Millisecond}
+}
+
+// RelayReport describes how a relay follows a revocation list.
+type RelayReport struct {
+	// ID is empty for a relay that has only forwarded requests.
+	ID string `json:"id,omitempty"`
+	// Host is the IP address from which the relay connects.
+	Host string `json:"host,omitempty"`
+	// State is "polling", "lapsed", "denied", "silent" or "omitted".
+	State string `json:"state"`
+	// Source is the relay's last RevocationFetch.Source.
+	Source uint64 `json:"source,omitempty"`
+}
+
+// RevocationPage is the response to RevocationFetch.
+type RevocationPage struct {
+	// Revision is a hash of the sender's list. Source is the Revision of the broker's list that the sender's list
+	// includes, so the two differ only on a relay.
+	Revision uint64 `json:"revision,omitempty"`
+	Source   uint64 `json:"source,omitempty"`
+	// Instance identifies the sender's copy of the list. The pages of different instances do not form a complete list.
+	Instance uint64 `json:"instance,omitempty"`
+	// AgeMS is the time since the list was known to be current.
+	AgeMS uint64 `json:"age_ms,omitempty"`
+	// Pending reports that the sender is a relay that still waits for its first list. The page is then empty.
+	Pending bool `json:"pending,omitempty"`
+	// Declined reports that the sender, or a relay above it, is not given the list by its upstream.
+	Declined bool `json:"declined,omitempty"`
+	// Entries are ordered by subject. More reports that another page follows.
+	Entries []RevocationEntry `json:"entries,omitempty"`
+	More    bool              `json:"more,omitempty"`
+}
+
+// MessageType returns "revocation_page".
+func (*RevocationPage) MessageType() string { return "revocation_page" }
+
+// RevocationEntry is the state of one subject, with the fields of the admin API's revocations. Times are in Unix
+// milliseconds.
+type RevocationEntry struct {
+	Subject        string `json:"subject"`
+	Cutoff         *int64 `json:"cutoff,omitempty"`
+	Expires        *int64 `json:"expires,omitempty"`
+	RevokedAt      *int64 `json:"revoked_at,omitempty"`
+	LiftedThrough  *int64 `json:"lifted_through,omitempty"`
+	ExpiredThrough *int64 `json:"expired_through,omitempty"`
+	EndedAt        *int64 `json:"ended_at,omitempty"`
+}
