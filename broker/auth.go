@@ -129,7 +129,7 @@ func (b *Broker) tokenVerifier(v *auth.Verifier) unrevokedTokens {
 	if b.oidc != nil {
 		all = b.oidc.Before(all)
 	}
-	return unrevokedTokens{next: all, relay: b.relay, wait: firstListTimeout}
+	return unrevokedTokens{next: all, relay: b.relay}
 }
 
 // streamObject returns the FelixStream that owns a stream. Kubernetes permissions are checked against that object. If

@@ -1,8 +1,12 @@
 package broker
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/subtle"
+	"os"
 	"strings"
 	"time"
 
@@ -80,6 +84,20 @@ func (r *relayMode) clusterAPI() admin.Cluster {
 // RevocationList implements revocation.Lists.
 func (r *relayMode) RevocationList(tenant string) *revocation.List {
 	return r.upstream.Relay.RevocationList(tenant)
+}
+
+// awaitFirstList waits for upstream's first answer about the tenant of a verified token. The relay's own upstream token
+// does not wait, because upstream checks it, and because relays in a loop would wait for each other.
+func (r *relayMode) awaitFirstList(ctx context.Context, tenant, token string) error {
+	if r.upstream.Relay.AwaitRevocations(ctx, tenant, 0) == nil {
+		return nil
+	}
+	u := &r.b.cfg.Relay.Upstream
+	own, err := os.ReadFile(cmp.Or(u.Tokens[tenant], u.TokenFile))
+	if err == nil && subtle.ConstantTimeCompare(bytes.TrimSpace(own), []byte(token)) == 1 {
+		return nil
+	}
+	return r.upstream.Relay.AwaitRevocations(ctx, tenant, firstListTimeout)
 }
 
 // checks reports problems with revocation lists separately, because the operator treats those of upstream as unhealthy.

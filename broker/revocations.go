@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// firstListTimeout is how long a token waits on a relay for the tenant's first list. The admin API waits for less,
-	// because it then still reports the relay's status.
-	firstListTimeout, adminListTimeout = 4 * time.Second, time.Second
+	// firstListTimeout is how long a token waits on a relay for the tenant's first list. It is below the 3 s that the
+	// Go client waits for a broker, so that the client receives the error.
+	firstListTimeout = 2 * time.Second
 	// isolationTime is the age of its catalog at which a cluster member sends polling relays to another broker.
-	isolationTime = 2 * time.Second
+	isolationTime = 1500 * time.Millisecond
 )
 
 // openRevocations creates the admin API's view of the revocation lists in a catalog.
@@ -81,28 +81,27 @@ func (b *Broker) expireRevocations(ctx context.Context) {
 // unrevokedTokens rejects revoked tokens. It wraps every other verifier, so that no cache or token type can bypass it.
 type unrevokedTokens struct {
 	next  auth.TokenVerifier
-	relay *relayMode    // nil on a broker
-	wait  time.Duration // for a relay's first list
+	relay *relayMode // nil on a broker
 }
 
 // Verify implements auth.TokenVerifier.
 func (u unrevokedTokens) Verify(ctx context.Context, tenant, token string) (*auth.Principal, error) {
 	p, err := u.next.Verify(ctx, tenant, token)
-	return u.check(ctx, p, err)
+	return u.check(ctx, token, p, err)
 }
 
 // VerifyBearer implements auth.TokenVerifier.
 func (u unrevokedTokens) VerifyBearer(ctx context.Context, token string) (*auth.Principal, error) {
 	p, err := u.next.VerifyBearer(ctx, token)
-	return u.check(ctx, p, err)
+	return u.check(ctx, token, p, err)
 }
 
-func (u unrevokedTokens) check(ctx context.Context, p *auth.Principal, err error) (*auth.Principal, error) {
+func (u unrevokedTokens) check(ctx context.Context, token string, p *auth.Principal, err error) (*auth.Principal, error) {
 	if err != nil {
 		return nil, err
 	}
 	if u.relay != nil && !p.Judged() {
-		if err := u.relay.upstream.Relay.AwaitRevocations(ctx, p.Tenant, u.wait); err != nil {
+		if err := u.relay.awaitFirstList(ctx, p.Tenant, token); err != nil {
 			return nil, &auth.UndecidedError{What: "token", RetryAfter: time.Second, Err: err}
 		}
 	}
@@ -115,7 +114,6 @@ func (u unrevokedTokens) check(ctx context.Context, p *auth.Principal, err error
 // adminAuthorizer returns the authorizer of the admin API.
 func (b *Broker) adminAuthorizer(v *auth.Verifier) admin.Authorizer {
 	tokens := b.tokenVerifier(v)
-	tokens.wait = adminListTimeout
 	checked := admin.TokenAuthorizer{Verifier: tokens, SystemTenant: b.cfg.Auth.SystemTenant}
 	if b.relay == nil {
 		return checked

@@ -17,6 +17,8 @@ const (
 	pageBytes, entryBytes = 128 << 10, 128
 	// maxServedLists limits the earlier lists of a tenant. A relay with an older one fetches the whole list.
 	maxServedLists = 8
+	// isolatedWait limits a poll at an isolated broker. It paces the relay if every broker is isolated.
+	isolatedWait = 250 * time.Millisecond
 )
 
 // Errors of Serve.
@@ -35,7 +37,11 @@ func (t *Tracker) Serve(ctx context.Context, l Link, m *wire.RevocationFetch) (*
 		defer t.Retain(m.TenantID)()
 	}
 	tn := t.update(l, wire.RelayReport{ID: m.Relay, State: Polling, Source: m.Source}, m.Downstream)
-	timeout := time.NewTimer(min(m.Target().Wait, MaxWait))
+	wait := min(m.Target().Wait, MaxWait)
+	if t.Current(m.TenantID).Isolated {
+		wait = min(wait, isolatedWait)
+	}
+	timeout := time.NewTimer(wait)
 	defer timeout.Stop()
 	for expired := false; ; {
 		changed := tn.listChanged.Next()

@@ -187,10 +187,12 @@ func TestRestartedRelayWaitsForItsFirstRevocationList(t *testing.T) {
 			}
 			r.wantReadyWith(at, "tokens are not accepted")
 		}
-		if _, err := near.Admin().ClusterStatus(t.Context()); err != nil {
+		user := near.Admin()
+		user.Token = r.Mint("tenant.manage:cluster", "stream.manage:stream:dev/*")
+		if _, err := user.ClusterStatus(t.Context()); err != nil {
 			t.Errorf("status without a list: %v", err)
 		}
-		_, err := near.Admin().Stream(t.Context(), brokertest.Named("s"))
+		_, err := user.Stream(t.Context(), brokertest.Named("s"))
 		if e, ok := errors.AsType[*admin.Error](err); !ok || e.Retry == admin.RetryFatal {
 			t.Errorf("admin request without a list: got %v, want a retryable error", err)
 		}
