@@ -102,7 +102,10 @@ func (c *Call) tryInline() wire.Message {
 
 // route serves, redirects or forwards the call, and waits while its shard has no leader.
 func (c *Call) route(ctx context.Context) (response wire.Message, err error) {
-	if c.svc.isRelay() && !c.handler.local {
+	if c.handler.local {
+		return c.handler.Serve(ctx, c, c.request)
+	}
+	if c.svc.isRelay() {
 		return c.forward(ctx)
 	}
 	shutdown := c.svc.awaitLeader(ctx, c.LeaderWait, func() bool {

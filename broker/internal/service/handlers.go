@@ -31,7 +31,7 @@ type TypedHandler[M wire.ShardRequest] struct {
 	validate      func(M) error // if set, checks the request before it is routed
 	// confirmsMissing is set if a stale catalog must not make the request report its stream or shard as missing.
 	confirmsMissing bool
-	// local is set if a relay serves the request itself instead of forwarding it.
+	// local is set if every broker and relay serves the request itself, without routing it.
 	local bool
 	// locate, if set, sets the Location of a request that no shard serves. Leader is nil if this broker serves it.
 	locate func(*Call) error

@@ -10,11 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-var _ = handle(TypedHandler[*wire.RevocationFetch]{
-	local:  true,
-	locate: func(*Call) error { return nil },
-	Serve:  serveRevocations,
-})
+var _ = handle(TypedHandler[*wire.RevocationFetch]{local: true, Serve: serveRevocations})
 
 // serveRevocations checks the permission itself, so that a slow authorizer does not block the relay's other requests.
 func serveRevocations(ctx context.Context, c *Call, m *wire.RevocationFetch) (wire.Message, error) {

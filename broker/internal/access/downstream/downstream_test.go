@@ -135,8 +135,12 @@ func TestClaimsOfRelaysAreLimitedAndPrintable(t *testing.T) {
 
 func TestCombineKeepsOneReportPerRelay(t *testing.T) {
 	got := Combine([]wire.RelayReport{
-		{ID: "a", Host: "1", State: Silent}, {ID: "a", Host: "1", State: Confirmed}, {Host: "1", State: Silent},
-		{Host: "2", State: Silent}, {Host: "2", State: Silent}, {ID: "b", Host: "1", State: Denied},
+		{ID: "a", Host: "1", State: Silent},
+		{ID: "a", Host: "1", State: Confirmed},
+		{Host: "1", State: Silent},
+		{Host: "2", State: Silent},
+		{Host: "2", State: Silent},
+		{ID: "b", Host: "1", State: Denied},
 	})
 	want := []wire.RelayReport{{Host: "2", State: Silent}, {ID: "a", Host: "1", State: Confirmed}, {ID: "b", Host: "1", State: Denied}}
 	if !slices.Equal(got, want) {

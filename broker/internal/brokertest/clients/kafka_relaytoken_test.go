@@ -77,8 +77,10 @@ func TestPermissionThatARelayLacksIsAnAuthorizationError(t *testing.T) {
 				t.Errorf("%s: the requests took %v", relay, took)
 			}
 		}
+		// Audit lines repeat the error of each management request.
+		const warning = `of the relay" tenant=dev error="the relay's own token or ServiceAccount lacks a permission upstream: `
 		for _, action := range []string{"stream.publish", "stream.read", "stream.trim"} {
-			equal(t, "warnings about "+action, count("lacks a permission upstream: "+action), 1)
+			equal(t, "warnings about "+action, count(warning+action), 1)
 		}
 	})
 }

@@ -286,7 +286,7 @@ func TestRelayOfAClusterConfirmsThroughOneBroker(t *testing.T) {
 		r := newRelayTree(t, c, c.Node("a"))
 		brokertest.CreateStream(t, r.core, admin.StreamSpec{Name: brokertest.Named("s"), Shards: 3})
 		relay := r.relay("relay", c.Node("z"))
-		sub := r.mustSubscribe(relay)
+		r.mustSubscribe(relay)
 		for shard := range uint32(3) { // forwarded requests reach the other brokers
 			_, err := relay.Client().Request(t.Context(), &wire.ShardBounds{StreamRef: wire.StreamRef{TenantID: "dev", Namespace: "default", Stream: "s"}, Shard: shard}, nil)
 			testkit.Must(t, err)
@@ -300,8 +300,7 @@ func TestRelayOfAClusterConfirmsThroughOneBroker(t *testing.T) {
 		if age, err := gathered(c.Node("z"), "felix_revocation_list_age_seconds"); err != nil || age < 3 {
 			t.Errorf("age at the isolated broker: got %v and error %v, want at least 3", age, err)
 		}
-		r.revoke("ann", "z")
+		r.revoke("ann", "z") // the relay has moved its poll to another broker
 		r.wantRejected(relay, wire.CodeRevoked)
-		_ = sub.Close()
 	})
 }
