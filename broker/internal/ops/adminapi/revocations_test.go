@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/wallclock"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -32,7 +33,7 @@ func newRevocations(t *testing.T) (r *Revocations, step *time.Duration) {
 	clock.BeginServing()
 	return &Revocations{
 		Store: memoryCatalog{c}, Clock: clock, Loading: func() bool { return false },
-		Relays: func(context.Context, string) []admin.Unconfirmed { return nil },
+		Relays: func(context.Context, string) []wire.RelayReport { return nil },
 	}, step
 }
 
