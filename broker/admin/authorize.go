@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"felix.dev/felix/broker/auth"
 )
@@ -117,8 +119,33 @@ func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Pri
 			}
 			return err
 		}
+		r.Body = &revocableBody{ReadCloser: r.Body, checked: time.Now(), authorize: func() error {
+			_, err := s.cfg.Authorizer.Authorize(r.Context(), token)
+			return err
+		}}
 		return serve(p)
 	}
+}
+
+// revocableBody fails once the request's token is revoked. Otherwise a caller could delay the body of a request, such as
+// the lift of its own revocation, until the read timeout.
+type revocableBody struct {
+	io.ReadCloser
+
+	authorize func() error
+	checked   time.Time
+}
+
+// Read implements io.Reader. It checks the token at most once a second.
+func (b *revocableBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if time.Since(b.checked) >= time.Second {
+		if refused, ok := errors.AsType[*auth.Error](b.authorize()); ok && refused.Reason == auth.ReasonRevoked {
+			return 0, rejected(refused.Reason, "token")
+		}
+		b.checked = time.Now()
+	}
+	return n, err
 }
 
 // bearerToken returns the token of a request with exactly one Authorization header.

@@ -128,6 +128,9 @@ func readJSON(r *http.Request, v any) error {
 		auditOf(r.Context()).Settings.AddFields(v)
 		return nil
 	}
+	if revoked, ok := errors.AsType[*Error](err); ok && revoked.Code == CodeUnauthenticated {
+		return revoked
+	}
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		e := invalidRequest("body is larger than %d bytes", large.Limit)
 		e.Status = http.StatusRequestEntityTooLarge
