@@ -110,8 +110,9 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 				sleep.Wake(c.tokenReplaced)
 			}
 		}
-		refused, ok := errors.AsType[*Error](err)
-		if !ok || refused.Code != wire.CodeUnauthenticated && refused.Code != wire.CodeRevoked || !c.tokens.Reject(token) || !canRetry {
+		code := codeOf(err)
+		replaceable := code == wire.CodeUnauthenticated && c.tokens.Reject(token) || code == wire.CodeRevoked && c.tokens.RejectRevoked(token)
+		if !replaceable || !canRetry {
 			return err
 		}
 	}

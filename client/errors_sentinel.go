@@ -12,7 +12,7 @@ import (
 // One failure can match several of them, and also ErrRetryable or ErrOutcomeUnknown. Before you repeat a write, test for
 // ErrOutcomeUnknown first: an earlier attempt may have been stored, whatever ended the last one.
 var (
-	// ErrUnauthenticated means that the token is missing, invalid or expired.
+	// ErrUnauthenticated means that the token is missing, invalid, expired or revoked.
 	ErrUnauthenticated = errors.New("felix: unauthenticated")
 	// ErrForbidden means that the token lacks a permission.
 	ErrForbidden = errors.New("felix: forbidden")
@@ -48,6 +48,7 @@ var (
 
 var sentinelByCode = map[wire.Code]error{
 	wire.CodeUnauthenticated:   ErrUnauthenticated,
+	wire.CodeRevoked:           ErrUnauthenticated,
 	wire.CodeForbidden:         ErrForbidden,
 	wire.CodeNotFound:          ErrNotFound,
 	wire.CodeInvalidRequest:    ErrInvalidRequest,

@@ -233,7 +233,7 @@ func (q *publishQueue) handleConnectError(err error) {
 	defer q.p.mu.Unlock()
 	q.failures++
 	q.lastErr, q.retryAfter = err, retryAfterOf(err)
-	if q.p.cfg.resends() && retryable(err) {
+	if q.p.cfg.resends() && (retryable(err) || awaitsNewerToken(q.p.client.tokens, err)) {
 		return
 	}
 	q.failAll(err)

@@ -65,10 +65,16 @@ func (p *retryPolicy) allows(err error, now time.Time) bool {
 // transient is like retryable, but includes token failures that an outage causes. A token source usually needs the
 // network too, and so does the process that renews a token file.
 func (p *retryPolicy) transient(err error) bool {
-	if retryable(err) || isA[*tokencache.SourceError](err) {
+	if retryable(err) || isA[*tokencache.SourceError](err) || awaitsNewerToken(p.tokens, err) {
 		return true
 	}
 	return p.forever && codeOf(err) == wire.CodeUnauthenticated && p.tokens.AwaitsRenewal()
+}
+
+// awaitsNewerToken reports whether err rejects a revoked token that can be replaced. The replacement may take several
+// attempts, because by default a revocation also rejects the tokens of the following minute.
+func awaitsNewerToken(tokens *tokencache.Cache, err error) bool {
+	return codeOf(err) == wire.CodeRevoked && tokens.Renewable()
 }
 
 // shardUnknown reports whether err may come from a broker that has not yet learned of an added shard. The shard has

@@ -15,6 +15,9 @@ import (
 // fileTokenAge is how long a token from a file is used before the file is read again.
 const fileTokenAge = time.Minute
 
+// revokedTokenAge is the least time between calls of a token source whose tokens are revoked.
+const revokedTokenAge = time.Second
+
 // Cache stores a client's current token. It is safe for concurrent use.
 type Cache struct {
 	source   func(context.Context) (string, error) // nil for a static token
@@ -30,6 +33,7 @@ type Cache struct {
 
 	rejectedExpiry time.Time // guarded by mu; see RejectedExpiry
 	mayHaveExpired bool      // guarded by mu; see AwaitsRenewal
+	replacedAt     time.Time // guarded by mu; when RejectRevoked last discarded a token
 	everAccepted   bool      // guarded by mu
 }
 
@@ -111,6 +115,19 @@ func (t *Cache) Reject(token string) bool {
 		t.fallback = ""
 	}
 	return true
+}
+
+// RejectRevoked is like Reject for a revoked token. It discards a source's token at most once in revokedTokenAge, because
+// the next token is often revoked too, and each of the client's subscriptions and requests would ask for another.
+func (t *Cache) RejectRevoked(token string) bool {
+	t.mu.Lock()
+	limited := !t.fromFile && t.current == token
+	tooSoon := limited && t.now().Sub(t.replacedAt) < revokedTokenAge
+	if limited && !tooSoon {
+		t.replacedAt = t.now()
+	}
+	t.mu.Unlock()
+	return !tooSoon && t.Reject(token)
 }
 
 // Accept records that a broker has accepted a token.

@@ -217,7 +217,8 @@ export class Connection {
         this.report(error);
         unreachable = error instanceof FelixError && ["disconnected", "draining"].includes(error.code);
         const rejected = error instanceof FelixError && error.retry === "fatal";
-        if (rejected && (typeof this.#options.token === "string" || ++rejections >= MAX_REJECTIONS)) {
+        // By default a revocation also rejects the tokens of the following minute, so those rejections do not count.
+        if (rejected && (typeof this.#options.token === "string" || (error.reason !== "revoked" && ++rejections >= MAX_REJECTIONS))) {
           this.#abortOperations(error);
           this.#failures++;
           break;

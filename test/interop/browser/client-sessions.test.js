@@ -65,6 +65,26 @@ for (const [name, mint, reportSubject, trigger] of [
   });
 }
 
+function rejectRevoked({ id, token }, socket) {
+  const error = { code: "unauthenticated", retry: "fatal", message: "the token was revoked", detail: { reason: "revoked" } };
+  socket.end(id, token === "old" && { status: 401, error });
+}
+
+test("a fixed token that is revoked fails after one attempt", async (t) => {
+  const { client, sockets, run } = setUp(t, () => {}, { token: "old", auth: rejectRevoked });
+  await assert.rejects(run(client.stream("s").publish("x")), { code: "unauthenticated", reason: "revoked", retry: "fatal", status: 401 });
+  await run(sleep(60_000));
+  assert.equal(sockets.length, 1);
+});
+
+test("a subscription backs off while the callback's tokens are revoked, and then starts", async (t) => {
+  let calls = 0;
+  const token = () => (calls++, Date.now() < 60_000 ? "old" : "new");
+  const { client, run } = setUp(t, ({ id }, socket) => socket.data(id, feed), { token, auth: rejectRevoked });
+  await run(client.stream("s").subscribe().ready);
+  assert.ok(calls <= 30, `${calls} calls of the token callback in a minute, want at most 30`);
+});
+
 test("a slow token callback cannot restore the previous user, and no request is sent during renewToken", async (t) => {
   const tokens = [() => sleep(1000).then(() => jwt("ann")), () => sleep(100).then(() => jwt("bob"))];
   const requests = [];
