@@ -51,12 +51,14 @@ type Call struct {
 
 	svc     *Service
 	session *Session // after Admit, only the session's constant fields may be used
-	// principal is the session's principal when the call was created.
+	// principal is the session's principal when the call was created, or after Admit, when it was admitted.
 	principal *auth.Principal
 	handler   *Handler
 	request   wire.ShardRequest
 	size      uint32
 	cost      int64
+	// credentialRound is Service.credentialRound at the last check of the principal.
+	credentialRound uint64
 	// forPublisher is set on a call that needs the permission to publish instead of its handler's action.
 	forPublisher bool
 }
@@ -76,6 +78,7 @@ func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 	if e := c.session.requireCredentials(); e != nil {
 		return nil, e
 	}
+	c.principal, c.credentialRound = c.session.principal, c.session.credentialRound
 	if c.svc.Draining() {
 		return nil, DrainingError()
 	}
@@ -124,9 +127,13 @@ func (c *Call) Run(ctx context.Context) (wire.Message, error) {
 	defer cancel()
 	if c.Target.Wait > 0 {
 		defer context.AfterFunc(c.svc.polls, cancel)()
+		defer c.svc.WatchRevocation(c.principal, cancel).Stop()
 	}
 	response, err := c.route(ctx)
 	c.audit(response, err)
+	if e := c.withholdIfRevoked(response); e != nil {
+		return nil, e
+	}
 	if err == nil && c.handler.filter != nil {
 		if err := c.handler.filter(ctx, c, response); err != nil {
 			return nil, err

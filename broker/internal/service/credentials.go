@@ -70,13 +70,14 @@ func (s *Session) CheckCredentials() *stream.Error {
 
 func (s *Session) recheckCredentials() *stream.Error {
 	round := s.svc.credentialRound.Load()
-	if reason := s.svc.Ended(s.principal); reason != "" {
+	if reason := s.ended(); reason != "" {
 		next := s.conn.successor(s.principal)
 		if next == nil { // credentialRound is not updated, so the next request is checked and fails too
 			s.conn.reportEnded(s.principal, reason)
 			return credentialsEnded(reason)
 		}
-		s.principal, s.routes = next, routeCache{} // drop cached permissions, because the new token may grant fewer
+		s.setPrincipal(next)
+		s.routes = routeCache{} // drop cached permissions, because the new token may grant fewer
 		s.releaseGrants()
 	}
 	s.credentialRound = round
@@ -103,9 +104,10 @@ func (c *Conn) reportEnded(p *auth.Principal, reason auth.Reason) {
 }
 
 // CheckCredentials renews or ends the subscriptions whose tokens are no longer valid, and makes each session check its
-// token at its next request. The service calls it periodically.
+// token at its next request. It also checks each RevocationWatch. The service calls it periodically.
 func (s *Service) CheckCredentials() {
 	s.credentialRound.Add(1)
+	s.checkRevocationWatches()
 	var valid *auth.Principal // subscriptions that share a token need one check
 	for _, sub := range s.openSubscriptions.snapshot() {
 		if sub.principal == valid {

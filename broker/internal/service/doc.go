@@ -10,6 +10,7 @@
 //   - Every operation is authorized here, within the principal's own tenant, before its stream is looked up.
 //   - A session or source stops working when its token expires or its key is removed, unless the connection has a newer
 //     token for the same subject or Config.KeepExpiredSessions is set. That setting does not apply to a revoked token.
+//   - Work that waits after its authorization is a subscription or has a RevocationWatch, so a revocation ends it.
 //   - A tenant's limits cover all protocols together.
 //   - An external authorizer is asked on subscribe, for each shard request, on a session's first publish to a stream,
 //     and when a cached grant expires. Active publishers and subscribers continue while it is unavailable.

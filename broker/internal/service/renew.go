@@ -27,7 +27,8 @@ func (s *Session) Renew(tenant, token string) *stream.Error {
 		return Errorf(wire.CodeForbidden, "the new token has another tenant or subject; open a new connection for it")
 	}
 	s.conn.addPrincipal(p)
-	s.principal, s.routes = p, routeCache{}
+	s.setPrincipal(p)
+	s.routes = routeCache{}
 	s.releaseGrants()
 	return nil
 }

@@ -64,14 +64,15 @@ type Service struct {
 	stop     context.CancelFunc // ends the background tasks
 	tasks    sync.WaitGroup     // background tasks and open connections
 
-	mu    sync.Mutex
-	conns map[*Conn]struct{}
+	mu                sync.Mutex
+	conns             map[*Conn]struct{}
+	revocationWatches map[*RevocationWatch]struct{}
 }
 
 // New starts a service, which runs until Close.
 func New(cfg *Config) *Service {
 	s := &Service{
-		Config: *cfg, conns: make(map[*Conn]struct{}), catalogSyncs: sharedcall.New(),
+		Config: *cfg, conns: make(map[*Conn]struct{}), revocationWatches: make(map[*RevocationWatch]struct{}), catalogSyncs: sharedcall.New(),
 		fences:  publishFences{byKey: make(map[fenceKey]*publishFence)},
 		ingress: Budget{limit: cfg.IngressBytes, share: cfg.IngressShare},
 		partial: partialFrames{budgets: newFrameBudgets(cfg.PartialFrameBytes, cfg.PartialFrameShare), frames: make(map[*Session]partialFrame)},

@@ -44,6 +44,7 @@ type Session struct {
 	undecided       []undecidedPermission  // the last ones that the authorizer failed to decide, oldest first
 	memberDenials   []stream.Name          // streams whose last review denied a Kafka group member, oldest first
 	credentialRound uint64                 // Service.credentialRound (a count of periodic checks) at the last token check
+	revocation      *RevocationWatch       // nil unless Config.KeepExpiredSessions is set
 	fence           *publishFence          // nil until SetPublisherEpoch
 	publisherEpoch  uint64
 }
@@ -56,6 +57,7 @@ func (c *Conn) NewSession() Session {
 // Close releases the session's publish grants. Its subscriptions continue.
 func (s *Session) Close() {
 	s.Wait.stop()
+	s.revocation.Stop()
 	s.releaseGrants()
 	s.svc.fences.leave(s.fence)
 	s.svc.Memory.Release(memory.Connections, s.reservedBytes)
@@ -87,7 +89,8 @@ func (s *Session) Assume(p *auth.Principal) (e *stream.Error) {
 	}
 	if s.home, e = s.conn.joinTenant(p.Home()); e == nil {
 		s.conn.addPrincipal(p)
-		s.principal, s.Wait.tenantBlocked = p, &s.home.blocked
+		s.setPrincipal(p)
+		s.Wait.tenantBlocked = &s.home.blocked
 	}
 	return e
 }

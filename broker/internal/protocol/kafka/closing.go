@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/internal/service"
 )
 
@@ -22,6 +23,12 @@ var errIdle = fmt.Errorf("the connection is idle: %w", os.ErrDeadlineExceeded)
 func (c *conn) fail(err error) kmsg.Response {
 	c.logClose(fmt.Errorf("respond to %s: %w", kmsg.NameForKey(c.header.key), err))
 	return nil
+}
+
+// closeRevoked closes the connection because its token was revoked. It may be called from any goroutine.
+func (c *conn) closeRevoked() {
+	c.logClose(service.CredentialsEnded(auth.ReasonRevoked))
+	c.abort()
 }
 
 // isDisconnect reports whether err only means that the connection is already closed.

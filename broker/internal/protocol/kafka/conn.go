@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
@@ -91,6 +92,9 @@ type conn struct {
 
 	disconnectCheck *time.Timer
 	checkEnded      chan struct{}
+	// authorized is the principal of the current request, or nil if a revocation must not interrupt the request.
+	authorized *auth.Principal
+	revocation *service.RevocationWatch // set by disconnectCheck
 }
 
 type requestHeader struct {
@@ -297,6 +301,9 @@ func (c *conn) dispatch(a *api, frame []byte) error {
 	defer release()
 	c.svc.Metrics.Kafka.Requests.Inc()
 	c.catalogSynced = false
+	if c.authorized = c.session.Principal(); a.beforeAuth || h.key == kmsg.Produce.Int16() { // a producer must learn the outcome
+		c.authorized = nil
+	}
 	c.watchForDisconnect()
 	response := a.serve(c, req)
 	c.stopWatching()
@@ -313,13 +320,18 @@ func (c *conn) dispatch(a *api, frame []byte) error {
 	return c.sasl.failure
 }
 
-// watchForDisconnect ends c.ctx if the client disconnects while a handler blocks. stopWatching must follow.
+// watchForDisconnect ends c.ctx if the client disconnects while a handler blocks, and closes the connection if its
+// token is revoked meanwhile. stopWatching must follow.
 func (c *conn) watchForDisconnect() {
 	if c.disconnectCheck != nil {
 		c.disconnectCheck.Reset(disconnectCheckDelay)
 		return
 	}
 	c.disconnectCheck = time.AfterFunc(disconnectCheckDelay, func() {
+		if c.revocation = nil; c.authorized != nil {
+			c.revocation = c.svc.WatchRevocation(c.authorized, c.closeRevoked)
+			c.revocation.Check()
+		}
 		// A producer with acks=0 may disconnect at once, and its batches must still be admitted.
 		if _, err := c.in.Peek(1); c.header.key != kmsg.Produce.Int16() && err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			c.cancel()
@@ -335,6 +347,7 @@ func (c *conn) stopWatching() {
 	// These calls fail only on a closed socket, which also ends the check.
 	_ = c.socket.SetReadDeadline(time.Unix(1, 0))
 	<-c.checkEnded
+	c.revocation.Stop()
 	_ = c.socket.SetReadDeadline(c.anonymousDeadline)
 	c.readDeadline = sharedDeadline{} // the next authenticated request renews it
 }
