@@ -6,9 +6,9 @@ from harness import NAMESPACE, UNKNOWN, BrokerCase, numbered, wait_until
 
 
 class Tokens(BrokerCase):
-    def mint(self, **permissions):
+    def mint(self, subject="conformance", **permissions):
         """Returns a token that permits the named actions on the given streams of the default namespace."""
-        args = ["token", "mint", "--key", self.broker.signing_key, "--tenant", self.tenant, "--subject", "conformance"]
+        args = ["token", "mint", "--key", self.broker.signing_key, "--tenant", self.tenant, "--subject", subject]
         for action, stream in permissions.items():
             args += [f"--{action}", stream]
         return self.broker.cli(*args).strip()
@@ -39,6 +39,28 @@ class Tokens(BrokerCase):
         client = self.client(token="garbage", token_provider=provide)
         self.assertEqual(self.publish(client, stream, b"x"), 0)
         self.assertTrue(asked)
+
+    def test_revoked(self):
+        """A revocation ends a subscription and a publisher, and the client does not reconnect in a loop."""
+        stream = self.stream()
+        token = self.mint("revoked", publish=stream, subscribe=stream)
+        client, owner = self.client(token=token), self.client()
+        subscription = self.subscribe(client, stream)
+        self.assertEqual(self.publish(client, stream, b"before"), 0)
+        self.expect(subscription, 0, [b"before"])
+
+        def rejections():
+            return sum(value for labels, value in self.broker.metric("felix_auth_total") if '"revoked"' in labels)
+
+        before = rejections()
+        self.broker.admin("POST", "/v1/revocations", {"tenant": self.tenant, "subject": "revoked"})
+        with self.assertRaises(felix.FelixError):
+            subscription.next_event(timeout=20)
+        for attempt in (lambda: self.publish(client, stream, b"after"), lambda: self.client(token=token)):
+            with self.assertRaisesRegex(felix.FelixError, "revoked"):
+                attempt()
+        self.assertEqual(self.publish(owner, stream, b"next"), 1, "the revoked client has stored a record")
+        self.assertLess(rejections() - before, 50)
 
     def test_forbidden(self):
         """The stream exists, but the token lacks the permission."""
