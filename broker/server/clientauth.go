@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
+	"net/url"
+	"slices"
 	"time"
 
 	"felix.dev/felix/broker/peer/pki"
@@ -37,6 +40,15 @@ func ParseClientAuth(s string) (ClientAuth, bool) {
 		}
 	}
 	return 0, false
+}
+
+// rejectMirrors implements tls.Config.VerifyConnection. The CA of clients can also have issued a mirror's certificate,
+// which is meant only for the admin API and whose revocation is checked only there.
+func rejectMirrors(cs tls.ConnectionState) error {
+	if len(cs.PeerCertificates) > 0 && slices.ContainsFunc(cs.PeerCertificates[0].URIs, func(u *url.URL) bool { return u.String() == "felix://mirror" }) {
+		return errors.New("a mirror's certificate is valid only on the admin port")
+	}
+	return nil
 }
 
 func (a ClientAuth) tls() tls.ClientAuthType {

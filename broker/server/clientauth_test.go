@@ -77,6 +77,9 @@ func TestClientCertificates(t *testing.T) {
 					t.Errorf("ALPN %v: got %v, want %v", protos, got, want)
 				}
 			}
+			if got, want := h.connects(clientTLS(), ours.Client("felix://mirror")), tt.mode == ClientAuthNone; got != want {
+				t.Errorf("connect with a mirror's certificate: got %t, want %t", got, want)
+			}
 		})
 	}
 }

@@ -114,9 +114,12 @@ func (l *handshakeLine) admit(outer *tls.Config, configure func(*tls.ClientHello
 			return nil, err
 		}
 		c := configure(hello)
+		verify := c.VerifyConnection
 		// Unless it has requested a client certificate, crypto/tls calls this function before it waits for the peer.
-		c.VerifyConnection = func(tls.ConnectionState) error {
-			done()
+		c.VerifyConnection = func(cs tls.ConnectionState) error {
+			if done(); verify != nil {
+				return verify(cs)
+			}
 			return nil
 		}
 		return c, nil

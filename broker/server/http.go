@@ -104,7 +104,7 @@ func httpTLS(cfg *Config) *tls.Config {
 	if cfg.ClientAuth == ClientAuthNone {
 		return base
 	}
-	base.ClientAuth = cfg.ClientAuth.tls()
+	base.ClientAuth, base.VerifyConnection = cfg.ClientAuth.tls(), rejectMirrors
 	base.SessionTicketsDisabled = true // a resumed TLS session would be accepted even after its CA was removed
 	base.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		current := base.Clone()

@@ -41,7 +41,7 @@ func tlsConfig(cfg *Config, line *handshakeLine) *tls.Config {
 			c.NextProtos = nil
 		}
 		if cfg.ClientAuth != ClientAuthNone {
-			c.ClientCAs = cfg.ClientCAs()
+			c.ClientCAs, c.VerifyConnection = cfg.ClientCAs(), rejectMirrors
 		}
 		return c
 	})
