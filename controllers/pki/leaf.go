@@ -15,13 +15,17 @@ import (
 )
 
 func issueLeaf(ca *authority, l Leaf, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {
+	return issueLeafFrom(ca, l, now.Add(-leafBackdate), now, validFor)
+}
+
+func issueLeafFrom(ca *authority, l Leaf, notBefore, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {
 	notAfter := now.Add(validFor)
 	if notAfter.After(ca.cert.NotAfter) {
 		notAfter = ca.cert.NotAfter
 	}
 	template := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: l.Subject},
-		NotBefore:             now.Add(-leafBackdate),
+		NotBefore:             notBefore,
 		NotAfter:              notAfter,
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		BasicConstraintsValid: true,

@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/pki"
 	"felix.dev/felix/internal/testkit"
@@ -76,4 +77,31 @@ func TestMirrorSecret(t *testing.T) {
 	if c, want := pair.Leaf, now.Add(48*time.Hour); c.URIs[0].String() != "felix://mirror" || !c.NotAfter.Equal(want) {
 		t.Errorf("certificate is for %v until %v, want felix://mirror until %v", c.URIs, c.NotAfter, want)
 	}
+}
+
+func TestMirrorSecretStartsAtTheRevocationCutoff(t *testing.T) {
+	w := newTestEnv(t)
+	w.configureMirror()
+	check := func(when string, want time.Time) {
+		t.Helper()
+		var s corev1.Secret
+		testkit.Must(t, yaml.UnmarshalStrict([]byte(w.ok("mirror", "secret")), &s))
+		pair, err := tls.X509KeyPair(s.Data["tls.crt"], s.Data["tls.key"])
+		testkit.Must(t, err)
+		if got := pair.Leaf.NotBefore; !got.Equal(want) {
+			t.Errorf("mirror secret %s: got a certificate from %v, want %v", when, got, want)
+		}
+	}
+	revoke := func(ahead time.Duration) {
+		w.Brokers.SetRevocation(admin.RevocationResult{Revocation: admin.Revocation{Subject: "felix://mirror", Cutoff: now.Add(ahead)}})
+	}
+	check("for an earlier release", now.Add(-time.Hour))
+	w.Brokers.SetRevocation(annRevoked())
+	check("after a user's revocation", now.Add(-time.Hour))
+	revoke(59*time.Second + time.Millisecond)
+	check("just after a revocation", now.Add(time.Minute))
+	revoke(-24 * time.Hour)
+	check("a day after a revocation", now.Add(-time.Hour))
+	revoke(time.Hour)
+	w.fails("token lift", "mirror", "secret")
 }

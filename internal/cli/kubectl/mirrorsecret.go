@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,10 +15,19 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/pki"
+	"felix.dev/felix/internal/cli/clusterops"
+	"felix.dev/felix/internal/cli/kubectl/decide"
 	"felix.dev/felix/internal/cli/kubectl/kube"
+	"felix.dev/felix/internal/rules/revocation"
+	"felix.dev/felix/internal/text/usertext"
 )
+
+// maxCutoffAhead is how far a revocation's default cutoff can lie in the future, with an allowance for clock skew. A
+// certificate that starts even later would escape the next revocation.
+const maxCutoffAhead = 2 * time.Minute
 
 func (a *app) mirrorSecretCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -25,8 +35,8 @@ func (a *app) mirrorSecretCommand() *cobra.Command {
 		Long: `Print a Secret for spec.mirror.sourceSecret of another FelixBroker. It contains the address of this
 cluster's admin API, its CA and a new client certificate.
 
-The certificate can read all data and demote every stream. To revoke it, run
-'kubectl felix token revoke --subject felix://mirror'.`,
+The certificate can read all data and demote every stream. To revoke all such certificates, run
+'kubectl felix token revoke --subject felix://mirror', and then create new Secrets.`,
 		Example: "  kubectl felix mirror secret --context east | kubectl apply --context west -f -",
 		Args:    argCount(0, 1),
 	}
@@ -79,6 +89,40 @@ func mirrorAccessHost(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroke
 	return cmp.Or(s.Status.LoadBalancer.Ingress[0].Hostname, s.Status.LoadBalancer.Ingress[0].IP), nil
 }
 
+// mirrorCutoff returns the earliest NotBefore that the brokers accept in a mirror's certificate, or zero if there is no limit.
+func (a *app) mirrorCutoff(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (time.Time, error) {
+	var list admin.RevocationList
+	q, err := a.connectPods(ctx, api, b)
+	if err == nil {
+		defer q.close()
+		err = q.tryEach(ctx, func(ctx context.Context, c *admin.Client) (err error) {
+			list, err = c.Revocations(ctx, admin.RevocationQuery{})
+			return err
+		})
+	}
+	now := a.env.Now()
+	if err != nil && !admin.IsUnknownPath(err) {
+		fmt.Fprintf(a.env.Stderr, "warning: if %s was revoked within the last minute, wait a minute and repeat the command; cannot check that: %s\n",
+			clusterops.MirrorSubject, usertext.Escape(err.Error()))
+		return now, ctx.Err()
+	}
+	i := slices.IndexFunc(list.Revocations, func(e admin.Revocation) bool { return e.Tenant == revocation.Certificates })
+	if i < 0 {
+		return time.Time{}, nil
+	}
+	cutoff := list.Revocations[i].Cutoff
+	switch ahead := cutoff.Sub(now); {
+	case ahead > maxCutoffAhead:
+		return cutoff, &decide.Refusal{
+			Reason: "the brokers reject every mirror certificate that is issued before " + cutoff.UTC().Format(time.RFC3339),
+			Remedy: "wait until then, or run 'kubectl felix token lift --subject " + clusterops.MirrorSubject + "' and revoke that subject again without --before",
+		}
+	case ahead > 0:
+		fmt.Fprintf(a.env.Stderr, "the certificate becomes valid in %s, at the cutoff that revokes the earlier ones\n", ahead.Round(time.Second))
+	}
+	return cutoff, nil
+}
+
 func (a *app) printMirrorSecret(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, name string, addrs []string, validFor time.Duration) error {
 	ca, err := api.Secret(ctx, desired.CAName(b))
 	if err != nil {
@@ -89,7 +133,11 @@ func (a *app) printMirrorSecret(ctx context.Context, api *kube.API, b *v1alpha1.
 	if err != nil {
 		return err
 	}
-	data, expiry, err := pki.IssueMirror(ca.Data, a.env.Now(), validFor)
+	cutoff, err := a.mirrorCutoff(ctx, api, b)
+	if err != nil {
+		return err
+	}
+	data, expiry, err := pki.IssueMirrorAfter(ca.Data, cutoff, a.env.Now(), validFor)
 	if err != nil {
 		return err
 	}
