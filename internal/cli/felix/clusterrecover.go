@@ -27,6 +27,7 @@ These are lost:
   - all records of Quorum shards that have no replica on %[2]s
   - Durable shards stored on other brokers, and all records of Memory streams
   - stream creations, updates and deletions that %[2]s had not received
+  - token revocations and lifts that %[2]s had not received; repeat the recent ones
 
 New records start after an offset gap, so lost offsets are not reused.
 Brokers that are fenced and can rejoin only with an empty data directory: %[3]s

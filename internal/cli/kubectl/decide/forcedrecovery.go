@@ -44,6 +44,7 @@ func PlanForcedRecovery(s *Snapshot, survivor string) (ForcedRecovery, error) {
 		"Quorum records and stream changes that " + survivor + " has not received, even if they were acknowledged",
 		"all records of Quorum shards that have no replica on " + survivor,
 		"all Durable shards of other brokers, and all records of Memory streams",
+		"token revocations and lifts that " + survivor + " has not received; repeat the recent ones",
 	}
 	for _, p := range slices.Delete(d.Brokers, i, i+1) {
 		for _, shard := range s.Owned[p.Pod] {

@@ -45,6 +45,7 @@ func PlanRecreate(s *Snapshot) (Recreate, error) {
 	for i := range s.Claims {
 		r.Losses = append(r.Losses, "PVC "+s.Claims[i].Name+" and its volume, unless the volume's reclaim policy is Retain")
 	}
+	r.Losses = append(r.Losses, "token revocations, except those that you restore from a backup")
 	r.Losses = append(r.Losses, "the CA: clients that use a copy of ConfigMap "+b.Name+"-ca will need the new CA certificate")
 	if backup := b.Spec.Backup; backup != nil && !backup.Suspend && backup.Retention != (v1alpha1.BackupRetention{}) {
 		r.Losses = append(r.Losses, "the backups in "+backup.Destination.URL+", as those of the new cluster replace them; to keep them, change spec.backup first")
