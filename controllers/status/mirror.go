@@ -122,6 +122,7 @@ func reportCondition(r *mirrorstatus.Report) conditionState {
 		{v1alpha1.ReasonPromoting, "a promotion has not finished for ", in(mirrorstatus.Promoting)},
 		{v1alpha1.ReasonLagging, "the lag exceeds a minute for ", lagging},
 		{v1alpha1.ReasonFailed, "copying is being retried for ", in(mirrorstatus.Retrying)},
+		{v1alpha1.ReasonFailed, "the mirror cannot copy revocations: ", r.RevocationError},
 		{v1alpha1.ReasonDrill, "copying is suspended for ", drills},
 		{v1alpha1.ReasonMirrorStarting, "copying has not begun for ", in(mirrorstatus.Pending, mirrorstatus.Standby)},
 	} {

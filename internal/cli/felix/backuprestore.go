@@ -22,7 +22,9 @@ Records keep their offsets and times. New records follow a large offset gap, and
 gap receives too_old. A stream rejects clients until it is complete. Repeat the command to continue after an interruption.
 
 The default backup is the newest one that contains the selected streams. With --until, the backups before and after that
-time are combined, so that a later trim or deletion is undone. Warnings report the streams that may lack records.`,
+time are combined, so that a later trim or deletion is undone. Warnings report the streams that may lack records.
+
+The revocations of the selected and the newest backup are merged first. If that fails, no stream is restored.`,
 		Example: `  felix backup restore ./backups
   felix backup restore s3://acme/felix --stream orders --as orders-copy --until 2026-03-01T12:00:00Z`,
 	}
@@ -36,6 +38,7 @@ time are combined, so that a later trim or deletion is undone. Warnings report t
 	f.BoolVar(&o.SkipExisting, "skip-existing", false, "skip streams that exist instead of failing")
 	f.BoolVar(&o.NoOwner, "no-owner", false, "do not restore references to owning FelixStreams")
 	f.BoolVar(&o.NoRetention, "no-retention", false, "remove retention limits, so that old records do not expire")
+	f.BoolVar(&o.NoRevocations, "no-revocations", false, "do not restore revocations, so that revoked tokens may be accepted")
 	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
 		if *as != "" && len(*streams) != 1 {
 			return usagef("--as requires exactly one --stream")

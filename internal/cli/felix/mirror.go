@@ -27,7 +27,8 @@ func (a *app) mirrorCommand() *cobra.Command {
 until you promote it.
 
 The connection flags select the target cluster. Only the context file in --source configures the source. Both tokens
-need stream.manage and stream.subscribe, and the target's also stream.publish. STREAM is [[TENANT/]NAMESPACE/]NAME.`,
+need stream.manage and stream.subscribe, and the target's also stream.publish. STREAM is [[TENANT/]NAMESPACE/]NAME.
+A tenant's revocations are copied if these permissions cover all of its streams.`,
 		`  felix mirror run --source east.yaml
   felix mirror promote orders --source east.yaml`)
 	cmd.AddCommand(a.mirrorRunCommand(), a.mirrorStatusCommand(), a.mirrorPromoteCommand(), a.mirrorAbortCommand(), a.mirrorDrillCommand(),
@@ -140,6 +141,9 @@ func checkMirror(report mirrorstatus.Report) error {
 	} else if len(report.Streams) == 0 {
 		problems = append(problems, "no stream is mirrored")
 	}
+	if report.RevocationError != "" {
+		problems = append(problems, "revocations are not copied")
+	}
 	for _, s := range report.Streams {
 		if s.PositionsHeldBy != "" {
 			problems = append(problems, "the group positions of "+s.Name+" are held back")
@@ -161,6 +165,9 @@ func checkMirror(report mirrorstatus.Report) error {
 func (a *app) printMirrorStatus(report mirrorstatus.Report, compared bool) error {
 	if !compared {
 		a.notice("missing records and unprotected data are unknown without the source: %s", oneLine(errors.New(cmp.Or(report.SourceError, "pass --source"))))
+	}
+	if report.RevocationError != "" {
+		a.notice("revocations are not copied: %s", oneLine(errors.New(report.RevocationError)))
 	}
 	t := term.NewTable("STREAM", "STATE", ">MISSING RECORDS", ">LAG", ">CONFIRMED", "REASON")
 	for _, s := range report.Streams {

@@ -11,12 +11,14 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/copy/revocations"
 )
 
 // Broker is the part of the admin API that backups use.
 type Broker interface {
 	admin.Backups
 	admin.StateBackups
+	revocations.Broker
 	Entries(ctx context.Context) ([]admin.Stream, error)
 	ConsumerGroups(ctx context.Context, query admin.ConsumerGroupQuery) (admin.ConsumerGroupList, error)
 	Readiness(ctx context.Context) (admin.Readiness, error)

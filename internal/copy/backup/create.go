@@ -76,6 +76,9 @@ func (r *Repository) Create(ctx context.Context, b Broker, o CreateOptions) (Cre
 		if err := c.copyStreams(ctx, m); err != nil {
 			return err
 		}
+		if err := c.copyRevocations(ctx, m); err != nil {
+			return err
+		}
 		return c.commit(ctx, m, l)
 	})
 	if err != nil {

@@ -42,6 +42,8 @@ type manifest struct {
 	ID      string         `json:"id"`
 	Created time.Time      `json:"created"`
 	Streams []streamBackup `json:"streams"`
+	// Revokes is set if the notes revoke a subject. Earlier releases, which would ignore them, then reject the manifest.
+	Revokes bool `json:"revokes,omitempty"`
 
 	notes *notes // optional metadata; nil if an earlier release wrote the manifest
 }
@@ -57,6 +59,8 @@ type notes struct {
 	CutTo   time.Time `json:"cut_to,omitzero"`
 	// TrimmedRecords counts the records in reused chunks that precede their shard's first offset, and are not restored.
 	TrimmedRecords uint64 `json:"trimmed_records,omitempty"`
+	// Revocations has the tenants' revocation lists, with their markers.
+	Revocations []admin.Revocation `json:"revocations,omitempty"`
 }
 
 type streamNotes struct {

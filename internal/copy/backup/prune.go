@@ -166,6 +166,9 @@ func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex
 			b.incomplete, lacking = b.incomplete || lacking, false
 		},
 	})
+	if err == nil && b.notes != nil {
+		b.notes.Revocations = nil // a prune retains the notes of all backups
+	}
 	// An incomplete stream does not count as a last copy, so the listing alone is not enough evidence.
 	for i := 0; err == nil && i < len(missing); i++ {
 		err = stored.confirmMissing(ctx, missing[i])

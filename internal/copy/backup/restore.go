@@ -94,6 +94,9 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	if err == nil {
 		err = r.announceState(ctx, plan, o.Until)
 	}
+	if err == nil && !o.NoRevocations { // every broker applies the merge before the creations that follow it
+		err = r.restoreRevocations(ctx, b, sel, &o)
+	}
 	if err != nil {
 		return Restored{}, err
 	}

@@ -31,6 +31,8 @@ type RestoreOptions struct {
 	NoOwner bool
 	// NoRetention removes the retention limits, so that old records do not expire after the restore.
 	NoRetention bool
+	// NoRevocations restores the streams without the revocation lists.
+	NoRevocations bool
 }
 
 // restoreSource is the data from which one stream is restored.
@@ -44,6 +46,8 @@ type restoreSource struct {
 	baseBackup string    // id of the earlier backup that a point-in-time restore merged in, or ""
 	undoesTrim bool      // whether that merge returns trimmed records
 	warnings   []string
+
+	revocations []admin.Revocation // all entries of that backup
 }
 
 func (s *restoreSource) warnf(format string, args ...any) {
@@ -83,7 +87,7 @@ func (r *Repository) readSources(ctx context.Context, id string, names []admin.N
 		return nil, nil, err
 	}
 	for _, s := range sources {
-		if s.backupTime = m.Created; m.notes != nil {
+		if s.backupTime, s.revocations = m.Created, m.revocations(); m.notes != nil {
 			s.streamNotes, s.cutTime = m.notes.Streams[s.Incarnation], m.notes.CutTo
 		}
 		if s.Partial != "" {

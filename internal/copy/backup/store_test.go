@@ -91,6 +91,10 @@ func (slowBroker) ReadState(context.Context, admin.ShardRef, string) (admin.Stat
 	return admin.StatePage{}, nil
 }
 
+func (slowBroker) Revocations(context.Context, admin.RevocationQuery) (admin.RevocationList, error) {
+	return admin.RevocationList{}, nil
+}
+
 func TestBackupOutlastsTransientFailures(t *testing.T) {
 	unavailable := &s3server.Fault{Status: http.StatusServiceUnavailable, Code: "ServiceUnavailable", Message: "maintenance"}
 	rejected := &s3server.Fault{Status: http.StatusBadRequest, Code: "InvalidRequest", Message: "key service unreachable"}

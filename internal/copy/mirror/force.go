@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -43,6 +44,7 @@ func (m *Mirror) ForcePromote(ctx context.Context, name admin.Name) error {
 func (m *Mirror) PreviewForce(ctx context.Context, names ...admin.Name) ([]Plan, error) {
 	source := m.listLostSource(ctx)
 	plans := make([]Plan, len(names))
+	var revocationsTried sync.Once
 	for i, name := range names {
 		dst, err := describe(ctx, m.Target, name)
 		if err == nil && (dst == nil || dst.Mirror.Peer == "") {
@@ -56,7 +58,12 @@ func (m *Mirror) PreviewForce(ctx context.Context, names ...admin.Name) ([]Plan,
 			dst.Mirror.Reason = admin.RoleSourceDeleted // as a running mirror stores it
 		}
 		plans[i].Delayed = unavailableShard(dst, "target") != ""
-		plans[i].Apply = func(ctx context.Context) error { return wrap("promote "+name.String(), m.force(ctx, p)) }
+		plans[i].Apply = func(ctx context.Context) error {
+			if source.streams != nil {
+				revocationsTried.Do(func() { m.tryRevocations(ctx, names) })
+			}
+			return wrap("promote "+name.String(), m.force(ctx, p))
+		}
 		if dst.Mirror.Standby {
 			newest, _ := m.newestRecord(ctx, dst) // the time is only informative
 			plans[i].Effects = forceEffects(p, newest, time.Now(), m.lacksKeys(ctx, dst))

@@ -18,6 +18,7 @@ var (
 	retryingDesc   = prometheus.NewDesc("felix_mirror_retrying", "1 if copying is failing or a promotion is incomplete.", []string{"stream"}, nil)
 	drillDesc      = prometheus.NewDesc("felix_mirror_drill", "1 if the stream is writable for a drill, and protects nothing.", []string{"stream"}, nil)
 	sourceUpDesc   = prometheus.NewDesc("felix_mirror_source_up", "1 if the last listing of the source succeeded.", nil, nil)
+	revocationDesc = prometheus.NewDesc("felix_mirror_revocations_failing", "1 if the copy of the source's revocations is failing.", nil, nil)
 )
 
 // Handler serves a running mirror's /status, /metrics and /healthz. The process is healthy during any outage, because
@@ -39,7 +40,7 @@ type collector func() mirrorstatus.Report
 
 // Describe implements prometheus.Collector.
 func (collector) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{lagRecordsDesc, lagSecondsDesc, stoppedDesc, retryingDesc, drillDesc, sourceUpDesc} {
+	for _, desc := range []*prometheus.Desc{lagRecordsDesc, lagSecondsDesc, stoppedDesc, retryingDesc, drillDesc, sourceUpDesc, revocationDesc} {
 		out <- desc
 	}
 }
@@ -54,6 +55,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	one := map[bool]float64{true: 1}
 	report := c()
 	gauge(sourceUpDesc, one[report.SourceError == ""])
+	gauge(revocationDesc, one[report.RevocationError != ""])
 	for _, s := range report.Streams {
 		gauge(lagRecordsDesc, float64(s.LagRecords), s.Name)
 		gauge(lagSecondsDesc, s.LagSeconds, s.Name)

@@ -68,7 +68,7 @@ func (l listing) refresh(ctx context.Context, c *admin.Client) listing {
 		if c.HTTP != nil { // a load balancer may select another broker for new connections
 			c.HTTP.CloseIdleConnections()
 		}
-		return listing{l.streams, l.at, err}
+		return listing{l.streams, l.at, explainRevoked(err)}
 	}
 	l = listing{streams: make(map[admin.Name]*admin.Stream, len(entries)), at: at}
 	for _, st := range entries {

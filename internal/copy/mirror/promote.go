@@ -44,6 +44,17 @@ type promotion struct {
 	progressed atomic.Bool // whether records were copied since the retries began
 	demoted    bool        // whether the source may reject writes
 	reached    stage
+
+	copyRevocations func(context.Context) error
+}
+
+// newPromotions returns promotions that share their limits and their copy of the revocations.
+func (m *Mirror) newPromotions(names ...admin.Name) []*promotion {
+	limits, copyRevocations, all := newLimits(), m.revocationCopier(names...), make([]*promotion, len(names))
+	for i, name := range names {
+		all[i] = &promotion{Mirror: m, name: name, limits: limits, copyRevocations: copyRevocations}
+	}
+	return all
 }
 
 // PreviewPromote returns a plan for each standby, which calls Promote.
@@ -73,7 +84,7 @@ func uncopiedRecords(dst *admin.Stream) string {
 // Prepare runs the checks of Promote and copies the backlog. It changes roles only to complete an interrupted
 // promotion, because that stream accepts writes in neither cluster.
 func (m *Mirror) Prepare(ctx context.Context, name admin.Name) error {
-	w := &promotion{Mirror: m, name: name, limits: newLimits()}
+	w := m.newPromotions(name)[0]
 	if err := w.advance(ctx, checked); err != nil || !w.demoted {
 		return err
 	}
@@ -83,7 +94,7 @@ func (m *Mirror) Prepare(ctx context.Context, name admin.Name) error {
 // Promote demotes the source, copies its remaining records and state, and makes the standby writable. It needs no
 // running mirror. Repeating it completes an interrupted promotion.
 func (m *Mirror) Promote(ctx context.Context, name admin.Name) error {
-	return (&promotion{Mirror: m, name: name, limits: newLimits()}).advance(ctx, opened)
+	return m.newPromotions(name)[0].advance(ctx, opened)
 }
 
 // advance continues the promotion from wherever the clusters show it to be.
@@ -158,8 +169,10 @@ func (w *promotion) attempt(ctx context.Context, goal stage) error {
 	} else if p, err = w.catchUp(ctx, p); err != nil {
 		return err
 	}
-	if goal == checked {
-		return nil
+	if goal == checked || goal == opened {
+		if err := w.copyRevocations(ctx); err != nil || goal == checked {
+			return err
+		}
 	}
 	return w.switchRoles(ctx, p, goal)
 }

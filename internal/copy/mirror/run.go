@@ -28,6 +28,9 @@ type runner struct {
 	view   atomic.Pointer[view]
 
 	cutRead outcome
+
+	revocations       revocationCopy
+	revocationsCopied outcome
 }
 
 // view is the immutable result of one pass.
@@ -54,6 +57,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r := &runner{Mirror: m, limits: newLimits(), relist: make(chan struct{}, 1), listed: make(chan struct{}, 1)}
+	r.revocations.mirror = m
 	r.view.Store(&view{catalogs: catalogs{source: listing{err: errNotListed}}})
 	if m.Started != nil {
 		m.Started(r.report)
@@ -61,6 +65,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	positions := &positionCopy{runner: r, maxBytes: positionBytes}
 	wg.Go(func() { positions.run(ctx) })
 	wg.Go(func() { r.keepRoles(ctx) })
+	wg.Go(func() { r.keepRevocations(ctx) })
 	for logged := (mirrorstatus.Report{}); ctx.Err() == nil; {
 		c, err := m.list(ctx, r.view.Load().catalogs)
 		if err != nil || ctx.Err() != nil {
@@ -114,6 +119,7 @@ func (r *runner) report() mirrorstatus.Report {
 		}
 	}
 	v.noteBlocker(v.names, report.Streams, blocker)
+	r.noteRevocations(&report)
 	return report
 }
 
@@ -127,6 +133,11 @@ func logChanges(ctx context.Context, log *slog.Logger, before, after mirrorstatu
 	}
 	cluster("source", before.SourceError, after.SourceError)
 	cluster("target", before.TargetError, after.TargetError)
+	if before.RevocationError == "" && after.RevocationError != "" {
+		log.Warn("cannot copy revocations; retrying", "error", after.RevocationError)
+	} else if before.RevocationError != "" && after.RevocationError == "" {
+		log.Info("revocations are copied again")
+	}
 	known := map[mirrorstatus.Item]bool{}
 	for _, s := range before.Streams {
 		known[mirrorstatus.Item{Name: s.Name, Reason: string(s.State) + s.PositionsHeldBy}] = true

@@ -16,6 +16,7 @@ import (
 // The warnings that follow the effects of a command.
 const (
 	ForceWarning = `A forced promotion loses the records that were not copied, and all dead letters, message IDs and commit values.
+Recent revocations may be missing, so repeat them.
 Consumer groups repeat recent records. New offsets follow a gap.`
 	resyncWarning = `To save the records first, run 'felix mirror export STREAM' or 'felix backup create DIRECTORY' in the target.`
 	drillWarning  = `Production stays writable, but is not copied until 'felix mirror drill end', which copies each stream again.`
@@ -194,20 +195,23 @@ func (r Runbook) StartDrill(ctx context.Context) error {
 	if len(names) == 0 {
 		return errors.New("start a drill: no standby of the target is being copied")
 	}
-	plans := make([]Plan, len(names))
+	plans, copyRevocations := make([]Plan, len(names)), r.revocationCopier(names...)
 	for i, name := range names {
 		p, operation := c.pair(name), "start a drill with "+name.String()
 		if err := checkDrill(p); err != nil {
 			return wrap(operation, err)
 		}
-		if plans[i].Apply = func(ctx context.Context) error { return wrap(operation, r.startDrill(ctx, p)) }; !isDrill(p.dst) {
+		if plans[i].Apply = func(ctx context.Context) error { return wrap(operation, r.startDrill(ctx, p, copyRevocations)) }; !isDrill(p.dst) {
 			plans[i].Effects = []string{"it stops protecting production, and the end of the drill discards what you write to it"}
 		}
 	}
 	return r.apply(ctx, names, plans, drillWarning, "accepts writes in this cluster for a drill")
 }
 
-func (r Runbook) startDrill(ctx context.Context, p pair) error {
+func (r Runbook) startDrill(ctx context.Context, p pair, copyRevocations func(context.Context) error) error {
+	if err := retry(ctx, copyRevocations); err != nil {
+		return err
+	}
 	err := r.forceAs(ctx, p, admin.RoleDrill)
 	if lacksReasons(err) {
 		return fmt.Errorf("upgrade and finalize the target, or use 'felix mirror promote --force --keep-source': %w", err)

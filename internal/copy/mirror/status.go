@@ -49,6 +49,11 @@ func (m *Mirror) Status(ctx context.Context) (mirrorstatus.Report, error) {
 	}
 	err = g.Wait()
 	c.noteBlocker(names, report.Streams, c.blocker(names, report.Streams))
+	if m.Source != nil && c.source.err == nil {
+		if err := m.compareRevocations(ctx, names, &report); err != nil {
+			report.RevocationError = err.Error()
+		}
+	}
 	if name, found := c.unnamedBlocker(m.Streams); found {
 		adminretry.Noticef(ctx, "%s is not being copied, so it holds all group positions back if the mirror selects it", name)
 	}

@@ -61,10 +61,7 @@ func (r Runbook) announceLeftBehind(ctx context.Context) {
 }
 
 func (r Runbook) switchStreams(ctx context.Context, names []admin.Name) error {
-	limits, all := newLimits(), make([]*promotion, len(names))
-	for i, name := range names {
-		all[i] = &promotion{Mirror: r.Mirror, name: name, limits: limits}
-	}
+	all := r.newPromotions(names...)
 	failed := advanceAll(ctx, all, checked)
 	if failed != nil {
 		// The streams of an interrupted switch accept writes in neither cluster, so they must not wait for the others.

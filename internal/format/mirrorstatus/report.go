@@ -25,6 +25,8 @@ type Report struct {
 	// SourceError and TargetError are set if the streams of that cluster could not be listed.
 	SourceError string `json:"source_error,omitempty"`
 	TargetError string `json:"target_error,omitempty"`
+	// RevocationError is set if the target lacks revocations of the source, or their copy is failing.
+	RevocationError string `json:"revocation_error,omitempty"`
 }
 
 // Stream is the status of one stream.
@@ -52,7 +54,7 @@ func (s Stream) IsProtected() bool {
 	return (s.State == Copying || s.State == Standby || s.State == Writable) && s.Reason == "" && s.PositionsHeldBy == ""
 }
 
-// Item is a stream or cache that is not copied, or is copied only in part.
+// Item is a stream, cache or revocation list that is not copied, or is copied only in part.
 type Item struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`

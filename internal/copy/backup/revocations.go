@@ -1,0 +1,98 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/copy/revocations"
+	"felix.dev/felix/internal/rules/revocation"
+)
+
+// copyRevocations stores every revocation list that the credential may read in m, whose streams must be complete.
+func (c *backupRun) copyRevocations(ctx context.Context, m *manifest) error {
+	names := make([]admin.Name, len(m.Streams))
+	for i := range m.Streams {
+		names[i] = m.Streams[i].Spec.Name
+	}
+	lists, err := adminretry.Do(ctx, func(ctx context.Context) (revocations.Lists, error) {
+		return revocations.Read(ctx, c.broker, revocations.ScopeOf(names, true))
+	})
+	for _, tenant := range lists.Denied {
+		adminretry.Noticef(ctx, "warning: the backup lacks the revocations of tenant %s, so a restore can accept revoked tokens; the token needs %s",
+			tenant, revocations.ReadPermission(tenant))
+	}
+	m.notes.Revocations, m.Revokes = lists.Entries, slices.ContainsFunc(lists.Entries, revocations.IsActive)
+	return err
+}
+
+// revocations returns the entries in the manifest's notes.
+func (m *manifest) revocations() []admin.Revocation {
+	if m.notes == nil {
+		return nil
+	}
+	return m.notes.Revocations
+}
+
+// checkRevocations returns ErrCorrupt unless a broker would accept the manifest's revocations.
+func (m *manifest) checkRevocations() error {
+	entries := m.revocations()
+	if m.Revokes && len(entries) == 0 {
+		return fmt.Errorf("%w: the manifest's revocations are missing", ErrCorrupt)
+	}
+	for i := range entries {
+		if err := (*revocation.Entry)(&entries[i]).Validate(); err != nil {
+			return fmt.Errorf("%w: invalid revocation: %w", ErrCorrupt, err)
+		}
+	}
+	return nil
+}
+
+// restoreRevocations merges the lists of the restored streams' tenants, or all lists if no stream is named.
+func (r *Repository) restoreRevocations(ctx context.Context, b Broker, sel selection, o *RestoreOptions) error {
+	entries, err := r.readRevocations(ctx, sel)
+	if err != nil {
+		return err
+	}
+	if o.As != (admin.Name{}) && o.As.Tenant != o.Streams[0].Tenant {
+		entries = revocations.Renamed(entries, o.Streams[0].Tenant, o.As.Tenant)
+	} else {
+		entries = revocations.ScopeOf(o.Streams, len(o.Streams) == 0).Select(entries)
+	}
+	_, err = adminretry.Do(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, revocations.Store(ctx, b, entries) })
+	if err != nil {
+		return fmt.Errorf("no stream was restored: %w; to restore the streams although revoked tokens may then read them, use --no-revocations", err)
+	}
+	return nil
+}
+
+// readRevocations returns the entries of the selected backups and of the newest usable one, which also has the subjects
+// that were revoked since.
+func (r *Repository) readRevocations(ctx context.Context, sel selection) (entries []admin.Revocation, _ error) {
+	read := map[string]bool{}
+	for _, s := range sel.streams {
+		if !read[s.backup] {
+			read[s.backup], entries = true, append(entries, s.revocations...)
+		}
+	}
+	ids, err := r.listIDs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		if read[id] {
+			break
+		}
+		switch n, err := r.readNotes(ctx, id); {
+		case isUnusable(err):
+			adminretry.Noticef(ctx, "warning: the revocations of the newer backup %s are not restored: %v", id, err)
+		case !errors.Is(err, fs.ErrNotExist): // otherwise the backup was pruned after it was listed
+			return append(entries, n.Revocations...), err
+		}
+	}
+	return entries, nil
+}

@@ -1,0 +1,148 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/internal/base/sleep"
+	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/copy/revocations"
+	"felix.dev/felix/internal/format/mirrorstatus"
+	"felix.dev/felix/internal/text/term"
+)
+
+const (
+	// revocationInterval is how often a running mirror asks whether the source's revocations have changed.
+	revocationInterval = 2 * time.Second
+	// revocationRecheck is how often it compares unchanged lists, because the target or a permission can change too.
+	revocationRecheck = 30 * time.Second
+)
+
+// revocationCopy copies the revocation lists repeatedly. It is safe for concurrent use.
+type revocationCopy struct {
+	mirror *Mirror
+	last   atomic.Pointer[revocationPass]
+}
+
+// revocationPass is the result of a comparison. Its error is not transient.
+type revocationPass struct {
+	at       time.Time
+	tenants  []string
+	revision string
+	uncopied []mirrorstatus.Item
+	err      error
+}
+
+func (m *Mirror) revocationScope(names []admin.Name) revocations.Scope {
+	return revocations.ScopeOf(names, len(m.Streams) == 0)
+}
+
+// copy merges the source's lists into the target's. It reports the lists that it cannot read as notices.
+func (c *revocationCopy) copy(ctx context.Context, scope revocations.Scope) error {
+	if last := c.last.Load(); last != nil && time.Since(last.at) < revocationRecheck && slices.Equal(last.tenants, scope.Tenants) {
+		now, err := c.mirror.Source.Revocations(ctx, admin.RevocationQuery{UnlessRevision: last.revision})
+		if (err == nil || admin.IsUnknownPath(err)) && now.Revision == last.revision {
+			return last.err
+		}
+	}
+	lists, err := revocations.Read(ctx, c.mirror.Source, scope)
+	if err != nil {
+		return wrap("source", err)
+	}
+	err = wrap("target", revocations.Store(ctx, c.mirror.Target, lists.Entries))
+	if adminretry.IsTransient(err) || err != nil && ctx.Err() != nil {
+		return err
+	}
+	pass := &revocationPass{time.Now(), scope.Tenants, lists.Revision, uncopiedLists(&lists), err}
+	if last := c.last.Swap(pass); last == nil || !slices.Equal(last.uncopied, pass.uncopied) {
+		for _, item := range pass.uncopied {
+			adminretry.Noticef(ctx, "warning: the %s are not copied: %s", item.Name, item.Reason)
+		}
+	}
+	return err
+}
+
+// revocationCopier returns a function that copies the lists that a promotion of the streams needs.
+func (m *Mirror) revocationCopier(names ...admin.Name) func(context.Context) error {
+	c, scope := &revocationCopy{mirror: m}, m.revocationScope(names)
+	return func(ctx context.Context) error { return c.copy(ctx, scope) }
+}
+
+// tryRevocations copies the lists before a forced promotion, which neither a slow source nor a failure may prevent.
+func (m *Mirror) tryRevocations(ctx context.Context, names []admin.Name) {
+	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
+	defer cancel()
+	if err := m.revocationCopier(names...)(ctx); err != nil {
+		adminretry.Noticef(ctx, "warning: revoked tokens may be accepted in this cluster: %v", err)
+	}
+}
+
+func uncopiedLists(lists *revocations.Lists) (items []mirrorstatus.Item) {
+	if lists.Unsupported {
+		items = append(items, mirrorstatus.Item{Name: "revocations", Reason: "the source's release has none; upgrade the source to revoke tokens"})
+	}
+	for _, tenant := range lists.Denied {
+		items = append(items, mirrorstatus.Item{
+			Name:   "revocations of tenant " + tenant,
+			Reason: "the source's token lacks " + revocations.ReadPermission(tenant) + ", so this cluster accepts tokens that are revoked there",
+		})
+	}
+	return items
+}
+
+// keepRevocations copies the lists whatever the streams' roles are, so that a revocation in either cluster reaches both.
+func (r *runner) keepRevocations(ctx context.Context) {
+	ctx = adminretry.WithNotices(ctx, func(string) {}) // the report has the same warnings
+	for delay := listInterval / 4; sleep.For(ctx, delay) == nil; {
+		if v := r.view.Load(); v.source.err == nil && v.target.err == nil {
+			limited, cancel := context.WithTimeout(ctx, adminretry.RequestTimeout)
+			r.revocationsCopied.note(r.revocations.copy(limited, r.revocationScope(v.names)))
+			cancel()
+			delay = revocationInterval
+		}
+	}
+}
+
+// noteRevocations adds the state of the running copy to a report.
+func (r *runner) noteRevocations(report *mirrorstatus.Report) {
+	if last := r.revocations.last.Load(); last != nil {
+		report.Unprotected = append(report.Unprotected, last.uncopied...)
+	}
+	if err := r.revocationsCopied.lasting(); err != nil {
+		report.RevocationError = err.Error()
+	}
+}
+
+// compareRevocations adds to a report whether the target lacks revocations that a running mirror would have copied by now.
+func (m *Mirror) compareRevocations(ctx context.Context, names []admin.Name, report *mirrorstatus.Report) error {
+	ctx, cancel := context.WithTimeout(ctx, adminretry.RequestTimeout)
+	defer cancel()
+	lists, err := revocations.Read(ctx, m.Source, m.revocationScope(names))
+	if err != nil {
+		return wrap("source", err)
+	}
+	report.Unprotected = append(report.Unprotected, uncopiedLists(&lists)...)
+	missing, err := revocations.Missing(ctx, m.Target, slices.DeleteFunc(lists.Entries, func(e admin.Revocation) bool {
+		return !revocations.IsActive(e) || time.Since(e.RevokedAt).Abs() < maxUnconfirmed
+	}))
+	if len(missing) == 0 {
+		return wrap("target", err)
+	}
+	tenant := slices.Min(slices.Collect(maps.Keys(missing)))
+	return fmt.Errorf("the target lacks %s of tenant %s, or hides that list from its token; check 'felix mirror run' and its log",
+		term.Plural(len(missing[tenant]), "revocation"), tenant)
+}
+
+// explainRevoked adds the remedy to the error for a revoked token or certificate.
+func explainRevoked(err error) error {
+	if hasReason(err, string(auth.ReasonRevoked)) {
+		return fmt.Errorf("%w; replace the credential with a new token, or a new Secret from 'kubectl felix mirror secret'", err)
+	}
+	return err
+}
