@@ -65,7 +65,7 @@ func (c *credential) review(ctx context.Context, unchanged *tokenStatus) *tokenS
 		return unchanged
 	}
 	result := a.tokenResult(ctx, c.token, c.expires)
-	if result.err != nil || !result.allowed && result.value.rejectedAsExpired {
+	if result.err != nil || !result.allowed && result.value.rejectedForAge {
 		return unchanged
 	}
 	return &tokenStatus{revoked: !result.allowed, until: result.until}

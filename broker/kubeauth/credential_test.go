@@ -7,6 +7,7 @@ import (
 	authenticationv1 "k8s.io/api/authentication/v1"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/internal/testkit"
 )
 
 // watch checks a principal's lifetime every second, as the service does for a subscription, and returns its last result.
@@ -70,8 +71,9 @@ func TestIdleSessionOfADeletedAccountIsDenied(t *testing.T) {
 // A broker can keep the sessions of expired tokens, but not those of revoked tokens.
 func TestExpiryIsNoRevocation(t *testing.T) {
 	for text, rejectedAfter := range map[string]time.Duration{
-		"invalid bearer token":              time.Hour - clockSkew,
-		"service account token has expired": 30 * time.Minute, // the API server's clock is far ahead
+		"invalid bearer token":                   time.Hour - clockSkew,
+		"service account token has expired":      30 * time.Minute, // the API server's clock is far ahead
+		"service account token is not valid yet": 30 * time.Minute, // or far behind
 	} {
 		eachOutage(t, func(t *testing.T, w *outageEnv) {
 			p := w.principal(w.token, "shop")
@@ -83,6 +85,27 @@ func TestExpiryIsNoRevocation(t *testing.T) {
 				t.Errorf("after the rejection %q: Ended returned %q, want %q", text, got, auth.ReasonExpired)
 			}
 			w.wantDecisions(p, true)
+		})
+	}
+}
+
+func TestDeletionRevokesDespiteMisleadingErrorText(t *testing.T) {
+	for _, text := range []string{
+		`[invalid bearer token, serviceaccounts "expired-orders" not found]`,
+		`[invalid bearer token, serviceaccounts "timeout-worker" not found]`,
+		"[invalid bearer token, service account eof/app has been deleted]",
+		"[service account UID (a) does not match claim (b), dial tcp: connection refused]",
+		"[service account token has been invalidated, dial tcp: connection refused]",
+	} {
+		testkit.Simulate(t, func(t *testing.T) {
+			w := newOutageEnv(t, func(f *fakeReviews) {
+				f.change = func(s *authenticationv1.TokenReviewStatus) { s.Authenticated, s.Error = false, text }
+			})
+			p := w.principal(w.token, "shop")
+			w.begin()
+			if got := watch(p, DefaultAllowFor+renewInterval); got != auth.ReasonRevoked {
+				t.Errorf("after the rejection %q: Ended returned %q, want %q", text, got, auth.ReasonRevoked)
+			}
 		})
 	}
 }

@@ -24,6 +24,12 @@ var (
 	failedAuthenticator = regexp.MustCompile(`(?i)context (deadline exceeded|canceled)|timeout|timed out|dial tcp|\bEOF\b|` +
 		`connection (refused|reset|lost)|etcdserver:|not initialized|fetching keys|internal error|too many requests|` +
 		`an error on the server|the server (is currently|was) unable`)
+	// deletedOwner matches the rejection of a token whose ServiceAccount, pod or Secret is gone. The error can also
+	// contain the ServiceAccount's name and the failures of other authenticators, which do not make it inconclusive.
+	deletedOwner = regexp.MustCompile(`serviceaccounts? "[^"]*" not found|service account \S+ has been deleted|` +
+		`UID \(\S*\) does not match|token has been invalidated`)
+	// outsideValidity matches a rejection that depends on the API server's clock. It cannot match an object's name.
+	outsideValidity = regexp.MustCompile(`(?i)token (has expired|is expired|(is )?not valid yet|(is )?issued in the future)`)
 )
 
 // accessFailure returns the failure that may have caused a denial, or "" if the review is conclusive. An explicit denial
@@ -37,7 +43,7 @@ func accessFailure(s *authorizationv1.SubjectAccessReviewStatus) string {
 
 // tokenFailure returns the failure that may have caused a token's rejection, or "" if the review is conclusive.
 func tokenFailure(s *authenticationv1.TokenReviewStatus) string {
-	if s.Authenticated || !failedAuthenticator.MatchString(s.Error) {
+	if s.Authenticated || !failedAuthenticator.MatchString(s.Error) || deletedOwner.MatchString(s.Error) {
 		return ""
 	}
 	return s.Error

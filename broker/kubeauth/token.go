@@ -108,7 +108,7 @@ func (a *Authenticator) reviewToken(ctx context.Context, queue *reviewQueue, tok
 	case rejection != "":
 		count.With(metrics.ReviewDenied).Inc()
 		a.cfg.Log.Info("the Kubernetes API server rejected a token", slog.String("reason", string(rejection)), slog.String("detail", status.Error))
-		rejected := &user{rejection: rejection, rejectedAsExpired: strings.Contains(status.Error, "expired")}
+		rejected := &user{rejection: rejection, rejectedForAge: outsideValidity.MatchString(status.Error)}
 		return reviewResult[*user]{value: rejected, until: now.Add(a.cfg.DenyFor)}
 	}
 	count.With(metrics.ReviewAllowed).Inc()
@@ -141,7 +141,7 @@ type user struct {
 	id        [sha256.Size]byte
 	rejection auth.Reason // why the token was rejected; empty if it was accepted
 
-	rejectedAsExpired bool
+	rejectedForAge bool
 }
 
 // credentialID is the key of the extra user attribute that differs for each token.
