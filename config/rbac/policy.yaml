@@ -1,6 +1,7 @@
 # RBAC cannot limit a permission to a name prefix or to terminating namespaces, so these policies narrow the write
-# permissions of the ClusterRole felix-operator-cluster. They apply to a ServiceAccount named felix-operator in any
-# namespace, because Kustomize does not rewrite expressions when an overlay moves the operator.
+# permissions of the ClusterRole felix-operator-cluster. Kustomize does not rewrite expressions when an overlay moves or
+# renames the operator, so they apply to any ServiceAccount whose name contains felix-operator and that may delete
+# ClusterRoleBindings. An administrator's account, which could delete the policies anyway, is exempt.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -15,7 +16,10 @@ spec:
         operations: [CREATE, UPDATE, DELETE]
   matchConditions:
     - name: operator
-      expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:felix-operator$')
+      expression: >-
+        request.userInfo.username.matches('^system:serviceaccount:[^:]+:.*felix-operator') &&
+        authorizer.group('rbac.authorization.k8s.io').resource('clusterrolebindings').check('delete').allowed() &&
+        !authorizer.group('admissionregistration.k8s.io').resource('validatingadmissionpolicybindings').check('delete').allowed()
   variables:
     # The watched namespaces, if they are known. RBAC cannot identify them once their deletion has removed the operator's
     # RoleBinding. If the list is empty, the operator may delete the brokers' bindings of all namespaces.
@@ -66,7 +70,10 @@ spec:
         operations: [UPDATE]
   matchConditions:
     - name: operator
-      expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:felix-operator$')
+      expression: >-
+        request.userInfo.username.matches('^system:serviceaccount:[^:]+:.*felix-operator') &&
+        authorizer.group('rbac.authorization.k8s.io').resource('clusterrolebindings').check('delete').allowed() &&
+        !authorizer.group('admissionregistration.k8s.io').resource('validatingadmissionpolicybindings').check('delete').allowed()
   validations:
     # Only the role for watched namespaces can patch a status.
     - expression: >-

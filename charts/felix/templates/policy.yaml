@@ -13,7 +13,7 @@
 {{- $_ := set $object.spec "policyName" $name }}
 {{- end }}
 {{- range $object.spec.matchConditions }}
-{{- $_ := set . "expression" (print "request.userInfo.username == " (toJson $user)) }}
+{{- $_ := set . "expression" (regexReplaceAllLiteral `^\S+` .expression (print "request.userInfo.username == " (toJson $user))) }}
 {{- end }}
 {{- range $object.spec.variables }}
 {{- if eq .name "namespaces" }}

@@ -5,6 +5,7 @@ package chart
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"strings"
 	"testing"
@@ -54,9 +55,6 @@ func TestOperatorCannotChangeOthersObjects(t *testing.T) {
 		return dry.Patch(ctx, object, client.RawPatch(types.MergePatchType, []byte(change)))
 	}
 	const label, image = `{"metadata":{"labels":{"a":"b"}}}`, `{"spec":{"image":"b"}}`
-	denied := func(err error) bool {
-		return apierrors.IsForbidden(err) && strings.Contains(err.Error(), "the Felix operator cannot")
-	}
 	check := func(want bool, results map[string]error) {
 		t.Helper()
 		for operation, err := range results {
@@ -98,6 +96,60 @@ func TestOperatorCannotChangeOthersObjects(t *testing.T) {
 		return patch(own, label)
 	})
 	check(true, map[string]error{"delete its binding in a terminating namespace": operator.Delete(ctx, desired.ClusterRoleBinding(own))})
+}
+
+// The policies of config/rbac restrict an operator that an overlay has moved and renamed, and no other account.
+func TestPoliciesMatchOnlyOperators(t *testing.T) {
+	c, ctx := connect(t), t.Context()
+	namespace(t, c, "moved")
+	namespace(t, c, "tenant")
+	must(t, "{watchNamespaces: [moved], rbac: {admissionPolicy: false}, serviceAccount: {name: a-felix-operator-b}}",
+		"install", "moved", chartDir, "--namespace", "moved", "--take-ownership")
+	defer removeCRDs(t, c)
+	defer must(t, "", "uninstall", "moved", "--no-hooks", "--namespace", "moved")
+	const binding = `
+---
+{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRoleBinding, metadata: {name: test-%[1]s},
+ roleRef: {kind: ClusterRole, name: %[2]s}, subjects: [{kind: ServiceAccount, namespace: %[1]s, name: felix-operator}]}`
+	all := objects(t, read(t, root+"/config/rbac/policy.yaml")+fmt.Sprintf(binding, "tenant", "moved-felix-edit")+fmt.Sprintf(binding, "admin", "cluster-admin")+`
+---
+{apiVersion: felix.dev/v1alpha1, kind: FelixBroker, metadata: {name: felix, namespace: tenant}, spec: {image: a}}`)
+	for i := range all {
+		testkit.Retry(t, all[i].GetName()+" is created", 100*time.Millisecond, func(ctx context.Context) error { return c.Create(ctx, &all[i]) })
+	}
+	defer func() {
+		for i := range all {
+			testkit.Must(t, c.Delete(ctx, &all[i]))
+		}
+	}()
+	as := func(account string) client.Client {
+		config := rest.CopyConfig(testEnv.config)
+		config.Impersonate.UserName = "system:serviceaccount:" + account
+		impersonating, err := client.New(config, client.Options{Scheme: scheme(t)})
+		testkit.Must(t, err)
+		return client.NewDryRunClient(impersonating)
+	}
+	patch := func(c client.Client) error {
+		return c.Patch(ctx, all[len(all)-1].DeepCopy(), client.RawPatch(types.MergePatchType, []byte(`{"spec":{"image":"b"}}`)))
+	}
+	foreign := &rbacv1.ClusterRoleBinding{ObjectMeta: metav1.ObjectMeta{Name: "test-tenant"}}
+	operator, admin := as("moved:a-felix-operator-b"), as("admin:felix-operator")
+	testkit.Retry(t, "the policies apply to the renamed operator", 100*time.Millisecond, func(ctx context.Context) error {
+		if a, b := operator.Delete(ctx, foreign), patch(operator); !denied(a) || !denied(b) {
+			return errors.Join(errors.New("not denied by both"), a, b)
+		}
+		return nil
+	})
+	if err := patch(as("tenant:felix-operator")); err != nil {
+		t.Errorf("patch by a tenant's account named felix-operator: got %v, want it allowed", err)
+	}
+	if err := admin.Delete(ctx, foreign); err != nil {
+		t.Errorf("delete by an administrator's account named felix-operator: got %v, want it allowed", err)
+	}
+}
+
+func denied(err error) bool {
+	return apierrors.IsForbidden(err) && strings.Contains(err.Error(), "the Felix operator cannot")
 }
 
 // The pod of `helm test` can reach a broker that lists its clients.
