@@ -25,8 +25,8 @@ type NetworkPolicy struct {
 
 // NetworkSources lists the sources that may connect to each port. An empty list differs from an unset one.
 type NetworkSources struct {
-	// Sources that may connect to the client port of all listeners. The brokers and relays in this namespace are always
-	// admitted. If unset, all sources are admitted. Can be changed.
+	// Sources that may connect to the client port of all listeners. The brokers and relays in this namespace and the
+	// client pods of kubectl felix are always admitted. If unset, all sources are admitted. Can be changed.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64

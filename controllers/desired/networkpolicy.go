@@ -17,9 +17,9 @@ import (
 func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy {
 	own := networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: Selector(b)}}
 	from := &b.Spec.NetworkPolicy.From
-	rules := sourceRules(corev1.ProtocolUDP, QUICPort(b), from.Client, possibleRelays(b))
+	rules := sourceRules(corev1.ProtocolUDP, QUICPort(b), from.Client, possibleRelays(b), pluginClients(b))
 	if slices.ContainsFunc(listeners(b), func(l v1alpha1.Listener) bool { return servesTCP(b, l) }) {
-		rules = append(rules, sourceRules(corev1.ProtocolTCP, QUICPort(b), from.Client, possibleRelays(b))...)
+		rules = append(rules, sourceRules(corev1.ProtocolTCP, QUICPort(b), from.Client, possibleRelays(b), pluginClients(b))...)
 	} else if !clientPortReserved(b) {
 		rules = append(rules, ingressRule(corev1.ProtocolTCP, QUICPort(b), possibleRelays(b)))
 	}
@@ -88,6 +88,13 @@ func ingressPolicy(b *v1alpha1.FelixBroker, name string, pods map[string]string,
 func possibleRelays(b *v1alpha1.FelixBroker) networkingv1.NetworkPolicyPeer {
 	labels := Selector(b)
 	delete(labels, LabelInstance)
+	return networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: labels}}
+}
+
+// pluginClients selects the client pods that kubectl felix creates for b.
+func pluginClients(b *v1alpha1.FelixBroker) networkingv1.NetworkPolicyPeer {
+	labels := Selector(b)
+	labels[LabelComponent], labels[LabelManagedBy] = "client", "kubectl-felix"
 	return networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: labels}}
 }
 

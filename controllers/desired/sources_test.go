@@ -50,7 +50,7 @@ func admitted(t *testing.T, b *v1alpha1.FelixBroker, f Facts) (ports map[string]
 
 func TestNetworkPolicySources(t *testing.T) {
 	const (
-		relays   = "component=broker,name=felix"
+		clients  = "component=broker,name=felix | component=client,instance=events,managed-by=kubectl-felix,name=felix"
 		own      = "component=broker,instance=events,name=felix"
 		operator = "namespace=felix-system"
 		admins   = own + " | " + operator + " | component=backup,instance=events,managed-by=felix-operator,name=felix" +
@@ -63,18 +63,18 @@ func TestNetworkPolicySources(t *testing.T) {
 		problems                            []string
 	}{
 		"unset": {from: `{}`, client: "all", admin: admins, http: "all", kafka: "all", metrics: "all"},
-		"empty": {from: `{client: [], admin: [], http: [], kafka: [], metrics: []}`, client: relays, admin: admins, metrics: operator},
+		"empty": {from: `{client: [], admin: [], http: [], kafka: [], metrics: []}`, client: clients, admin: admins, metrics: operator},
 		"listed": {
 			from: `{client: [{podSelector: {matchLabels: {app: a}}}], admin: [{podSelector: {matchLabels: {app: b}}}],
 				http: [{ipBlock: {cidr: 10.0.0.0/8, except: [10.1.0.0/16]}}], kafka: [{ipBlock: {cidr: "fd00::/8"}}],
 				metrics: [{namespaceSelector: {matchLabels: {team: c}}}]}`,
-			client: relays + " | app=a", admin: admins + " | app=b", http: "10.0.0.0/8[10.1.0.0/16]", kafka: "fd00::/8[]", metrics: operator + " | team=c",
+			client: clients + " | app=a", admin: admins + " | app=b", http: "10.0.0.0/8[10.1.0.0/16]", kafka: "fd00::/8[]", metrics: operator + " | team=c",
 		},
 		"invalid": {
 			from: `{client: [{ipBlock: {cidr: 10.0.0.0/8}}, {ipBlock: {cidr: 10.0.0.1/8}}], admin: [{}],
 				http: [{ipBlock: {cidr: 10.0.0.0/8, except: [11.0.0.0/16]}}], kafka: [{podSelector: {matchLabels: {"a b": c}}}],
 				metrics: [{namespaceSelector: {matchExpressions: [{key: a, operator: In}]}}]}`,
-			client: relays + " | 10.0.0.0/8[]", admin: admins, metrics: operator,
+			client: clients + " | 10.0.0.0/8[]", admin: admins, metrics: operator,
 			problems: []string{"client[1]", "admin[0]", "http[0]", "kafka[0]", "metrics[0]"},
 		},
 		"operator outside the cluster": {

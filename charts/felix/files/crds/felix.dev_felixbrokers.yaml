@@ -1579,8 +1579,8 @@ spec:
                         x-kubernetes-list-type: atomic
                       client:
                         description: |-
-                          Sources that may connect to the client port of all listeners. The brokers and relays in this namespace are always
-                          admitted. If unset, all sources are admitted. Can be changed.
+                          Sources that may connect to the client port of all listeners. The brokers and relays in this namespace and the
+                          client pods of kubectl felix are always admitted. If unset, all sources are admitted. Can be changed.
                         items:
                           description: NetworkPeer is a source of connections, with
                             the fields of a Kubernetes NetworkPolicyPeer.
