@@ -8,12 +8,17 @@ metadata:
   name: felix-operator-bindings
 spec:
   failurePolicy: Fail
+  # This field is atomic. Omitting its defaults would make two server-side applies of this file conflict.
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
       - apiGroups: [rbac.authorization.k8s.io]
         apiVersions: [v1]
         resources: [clusterrolebindings]
         operations: [CREATE, UPDATE, DELETE]
+        scope: "*"
   matchConditions:
     - name: operator
       expression: >-
@@ -63,11 +68,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
       - apiGroups: [felix.dev]
         apiVersions: ["*"]
         resources: [felixbrokers, felixstreams, felixcaches]
         operations: [UPDATE]
+        scope: "*"
   matchConditions:
     - name: operator
       expression: >-

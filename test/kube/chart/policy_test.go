@@ -148,6 +148,19 @@ func TestPoliciesMatchOnlyOperators(t *testing.T) {
 	}
 }
 
+// A second tool can apply the same policies without forcing conflicts.
+func TestPoliciesCanBeAppliedByTwoManagers(t *testing.T) {
+	c := connect(t)
+	for _, u := range objects(t, read(t, root+"/config/rbac/policy.yaml")) {
+		for _, manager := range []client.FieldOwner{"first", "second"} {
+			if err := c.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(u.DeepCopy()), manager); err != nil {
+				t.Errorf("apply of %s as %s: got %v, want no error", u.GetName(), manager, err)
+			}
+		}
+		testkit.Must(t, c.Delete(t.Context(), &u))
+	}
+}
+
 func denied(err error) bool {
 	return apierrors.IsForbidden(err) && strings.Contains(err.Error(), "the Felix operator cannot")
 }
