@@ -62,7 +62,9 @@ func TestRevokedStaticTokenFailsWithoutRetries(t *testing.T) {
 		paths.want(t, "after the revocation", false)
 		before := authentications(t, n)
 		time.Sleep(time.Minute)
-		equal(t, "further authentications", authentications(t, n)-before, 0)
+		if got := authentications(t, n) - before; got > 1 { // an open client refreshes its list of brokers about once a minute
+			t.Errorf("authentications in the next minute: got %v, want at most 1", got)
+		}
 	})
 }
 
