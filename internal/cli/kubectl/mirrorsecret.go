@@ -21,7 +21,6 @@ import (
 	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/cli/kubectl/decide"
 	"felix.dev/felix/internal/cli/kubectl/kube"
-	"felix.dev/felix/internal/rules/revocation"
 	"felix.dev/felix/internal/text/usertext"
 )
 
@@ -106,7 +105,7 @@ func (a *app) mirrorCutoff(ctx context.Context, api *kube.API, b *v1alpha1.Felix
 			clusterops.MirrorSubject, usertext.Escape(err.Error()))
 		return now, ctx.Err()
 	}
-	i := slices.IndexFunc(list.Revocations, func(e admin.Revocation) bool { return e.Tenant == revocation.Certificates })
+	i := slices.IndexFunc(list.Revocations, func(e admin.Revocation) bool { return e.Subject == clusterops.MirrorSubject })
 	if i < 0 {
 		return time.Time{}, nil
 	}
