@@ -106,8 +106,17 @@ const year = 365 * 24 * time.Hour
 
 // MintFor is like Mint for a token that expires after lifetime.
 func (c *Cluster) MintFor(lifetime time.Duration, permissions ...string) string {
+	return c.mint(Subject, lifetime, permissions)
+}
+
+// MintAs is like Mint for another subject.
+func (c *Cluster) MintAs(subject string, permissions ...string) string {
+	return c.mint(subject, year, permissions)
+}
+
+func (c *Cluster) mint(subject string, lifetime time.Duration, permissions []string) string {
 	token, err := auth.Mint(c.key, auth.Claims{
-		Subject: Subject, Tenant: Tenant, IssuedAt: time.Now().Add(-year), Expires: time.Now().Add(lifetime), Permissions: permissions,
+		Subject: subject, Tenant: Tenant, IssuedAt: time.Now().Add(-year), Expires: time.Now().Add(lifetime), Permissions: permissions,
 	})
 	testkit.Must(c.t, err)
 	return token

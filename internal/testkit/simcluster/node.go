@@ -270,3 +270,26 @@ func (n *Node) Client(change ...func(*client.Config)) *client.Client {
 func (n *Node) Admin() *admin.Client {
 	return &admin.Client{BaseURL: "http://" + n.Config.Admin.Listen, Token: n.c.Token, HTTP: n.c.HTTP()}
 }
+
+// TryRead connects as a subject that may subscribe to a stream, and returns the payload of the stream's first record.
+func (n *Node) TryRead(subject string, stream client.Stream) (string, error) {
+	ctx, cancel := context.WithTimeout(n.c.t.Context(), testkit.Timeout)
+	defer cancel()
+	cfg := n.c.ClientConfig(n)
+	cfg.Token = n.c.MintAs(subject, "stream.subscribe:stream:"+Tenant+"/"+stream.Namespace+"/"+stream.Name)
+	c, err := client.Dial(ctx, cfg)
+	if err != nil {
+		return "", err
+	}
+	defer c.Close()
+	sub, err := c.Subscribe(ctx, stream, client.SubscribeConfig{Start: client.Earliest()})
+	if err != nil {
+		return "", err
+	}
+	defer sub.Close()
+	event, err := sub.Next(ctx)
+	if err != nil {
+		return "", err
+	}
+	return string(event.Payload), nil
+}
