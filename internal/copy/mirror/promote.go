@@ -204,6 +204,9 @@ func checkPromotion(p pair) (done bool, _ error) {
 
 // catchUp copies the writable source until a round is short, or the rounds stop shrinking.
 func (w *promotion) catchUp(ctx context.Context, p pair) (pair, error) {
+	if err := w.copyRevocations(ctx); err != nil { // clients can read the standby
+		return p, err
+	}
 	for last := adminretry.Timeout; ; {
 		began := time.Now()
 		var err error

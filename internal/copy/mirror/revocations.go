@@ -32,7 +32,7 @@ type revocationCopy struct {
 
 // revocationPass is the result of a comparison. Its error is not transient.
 type revocationPass struct {
-	at       time.Time
+	at       time.Time // when it began
 	tenants  []string
 	revision string
 	uncopied []mirrorstatus.Item
@@ -51,6 +51,12 @@ func (c *revocationCopy) copy(ctx context.Context, scope revocations.Scope) erro
 			return last.err
 		}
 	}
+	return c.compare(ctx, scope)
+}
+
+// compare is like copy, but does not assume that the target still has an earlier copy.
+func (c *revocationCopy) compare(ctx context.Context, scope revocations.Scope) error {
+	began := time.Now()
 	lists, err := revocations.Read(ctx, c.mirror.Source, scope)
 	if err != nil {
 		return wrap("source", err)
@@ -59,7 +65,7 @@ func (c *revocationCopy) copy(ctx context.Context, scope revocations.Scope) erro
 	if adminretry.IsTransient(err) || err != nil && ctx.Err() != nil {
 		return err
 	}
-	pass := &revocationPass{time.Now(), scope.Tenants, lists.Revision, uncopiedLists(&lists), err}
+	pass := &revocationPass{began, scope.Tenants, lists.Revision, uncopiedLists(&lists), err}
 	if last := c.last.Swap(pass); last == nil || !slices.Equal(last.uncopied, pass.uncopied) {
 		for _, item := range pass.uncopied {
 			adminretry.Noticef(ctx, "warning: the %s are not copied: %s", item.Name, item.Reason)
@@ -84,9 +90,6 @@ func (m *Mirror) tryRevocations(ctx context.Context, names []admin.Name) {
 }
 
 func uncopiedLists(lists *revocations.Lists) (items []mirrorstatus.Item) {
-	if lists.Unsupported {
-		items = append(items, mirrorstatus.Item{Name: "revocations", Reason: "the source's release has none; upgrade the source to revoke tokens"})
-	}
 	for _, tenant := range lists.Denied {
 		items = append(items, mirrorstatus.Item{
 			Name:   "revocations of tenant " + tenant,
@@ -99,14 +102,42 @@ func uncopiedLists(lists *revocations.Lists) (items []mirrorstatus.Item) {
 // keepRevocations copies the lists whatever the streams' roles are, so that a revocation in either cluster reaches both.
 func (r *runner) keepRevocations(ctx context.Context) {
 	ctx = adminretry.WithNotices(ctx, func(string) {}) // the report has the same warnings
-	for delay := listInterval / 4; sleep.For(ctx, delay) == nil; {
+	for {
+		pass, awaited := r.revocations.copy, false
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.revocationsWanted:
+			pass, awaited = r.revocations.compare, true
+		case <-time.After(revocationInterval):
+		}
 		if v := r.view.Load(); v.source.err == nil && v.target.err == nil {
 			limited, cancel := context.WithTimeout(ctx, adminretry.RequestTimeout)
-			r.revocationsCopied.note(r.revocations.copy(limited, r.revocationScope(v.names)))
-			cancel()
-			delay = revocationInterval
+			last := r.revocations.last.Load()
+			r.revocationsCopied.note(pass(limited, r.revocationScope(v.names)))
+			if cancel(); awaited && r.revocations.last.Load() != last {
+				sleep.Wake(r.relist)
+			}
 		}
 	}
+}
+
+// awaitsRevocations reports whether a stream must not start copying yet, because a revoked user could read the new
+// records. A failure that retries cannot cure, or an existing standby's long wait, must not leave records without a
+// copy. The status reports both.
+func (f *streamFollower) awaitsRevocations(p pair, listedAt time.Time) bool {
+	if old := f.latest.Load(); old != nil && p.dst != nil && old.dst.Incarnation == p.dst.Incarnation {
+		return false
+	}
+	if f.startingSince.IsZero() {
+		f.startingSince = listedAt
+	}
+	if last := f.revocations.last.Load(); last != nil && !last.at.Before(f.startingSince) && slices.Contains(last.tenants, f.name.Tenant) {
+		return false
+	}
+	sleep.Wake(f.revocationsWanted)
+	err := f.revocationsCopied.lasting()
+	return err == nil || p.dst == nil && adminretry.IsTransient(err)
 }
 
 // noteRevocations adds the state of the running copy to a report.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -17,6 +18,7 @@ import (
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
 	"felix.dev/felix/controllers/pki"
 	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
@@ -57,6 +59,17 @@ func (r *region) wantRevoked(when string, want ...string) {
 	}
 	if !slices.Equal(got, want) {
 		r.t.Fatalf("revoked subjects in %s %s: got %q, want %q", r.Name, when, got, want)
+	}
+}
+
+// wantLockedOut checks that a subject's client is rejected, while another user's reads the first record.
+func (r *region) wantLockedOut(when, subject string) {
+	r.t.Helper()
+	if got, err := r.TryRead(subject, ordersStream); !errors.Is(err, client.ErrUnauthenticated) || !strings.Contains(err.Error(), "revoked") {
+		r.t.Errorf("read in %s as %s %s: got %q, %v, want a revoked token", r.Name, subject, when, got, err)
+	}
+	if got, err := r.TryRead("unrevoked", ordersStream); got != "a" || err != nil {
+		r.t.Errorf("read in %s as another user %s: got %q, %v, want the first record", r.Name, when, got, err)
 	}
 }
 
@@ -107,12 +120,48 @@ func TestRevocationsAndLiftsReachBothClusters(t *testing.T) {
 	})
 }
 
+func TestRevocationsPrecedeRecords(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		slow := west.observed(func(r *http.Request) {
+			if r.URL.Path == mergePath {
+				time.Sleep(graceTime / 2)
+			}
+		})
+		east.revoke(simcluster.Tenant, "ann")
+		slow.copyOnce(east)
+		west.wantLockedOut("from a new standby", "ann")
+
+		east.revoke(simcluster.Tenant, "bo")
+		east.publish("d")
+		slow.copyOnce(east)
+		east.Kill()
+		testkit.Must(t, west.mirrorOf(east).ForcePromote(t.Context(), ordersName))
+		west.wantLockedOut("after a restart of the mirror and a failover", "bo")
+	})
+}
+
+func TestUnavailableRevocationsDelayOnlyANewStandby(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		leaderless := east.rejecting(listPath, &admin.Error{Status: http.StatusServiceUnavailable, Code: admin.CodeNoLeader, Retry: admin.RetryAfter})
+		mirror := west.follow(leaderless)
+		time.Sleep(2 * graceTime)
+		mirror.stop()
+		if dst, err := describe(t.Context(), west.api, ordersName); dst != nil || err != nil || mirror.report().RevocationError == "" {
+			t.Errorf("mirror without the list: got the standby %v, %v and the status %+v, want no standby and an error", dst, err, mirror.report())
+		}
+		west.copyOnce(east)
+		east.publish("d")
+		west.copyOnce(leaderless)
+	})
+}
+
 func TestEveryPromotionCopiesRevocations(t *testing.T) {
 	withRegions(t, func(_ *testing.T, east, west *region) {
 		west.copyOnce(east)
 		east.revoke(simcluster.Tenant, "ann")
 		west.mustRun(east, Runbook.Switch, "")
 		west.wantRevoked("after a switch", "ann")
+		west.wantLockedOut("after a switch", "ann")
 		west.revoke(simcluster.Tenant, "bo")
 		east.mustRun(west, Runbook.Switch, "")
 		east.wantRevoked("after switching back", "ann", "bo")
@@ -157,10 +206,10 @@ func TestUnavailableRevocationsDoNotStopASwitch(t *testing.T) {
 		released := east.rejecting(listPath, errUnknownPath)
 		west.copyOnce(released)
 		status, err := west.mirrorOf(released).Status(t.Context())
-		if err != nil || status.RevocationError != "" || len(status.Unprotected) != 1 {
-			t.Errorf("status with a released source: got %+v, %v, want only a warning", status, err)
+		if err != nil || status.RevocationError != "" || len(status.Unprotected) != 0 {
+			t.Errorf("status with a released source: got %+v, %v, want no warning", status, err)
 		}
-		west.mustRun(released, Runbook.Switch, "upgrade the source")
+		west.mustRun(released, Runbook.Switch, "")
 
 		west.revoke(simcluster.Tenant, "ann")
 		west.lift("ann")

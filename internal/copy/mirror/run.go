@@ -31,6 +31,7 @@ type runner struct {
 
 	revocations       revocationCopy
 	revocationsCopied outcome
+	revocationsWanted chan struct{} // a stream waits for a comparison
 }
 
 // view is the immutable result of one pass.
@@ -57,7 +58,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r := &runner{Mirror: m, limits: newLimits(), relist: make(chan struct{}, 1), listed: make(chan struct{}, 1)}
-	r.revocations.mirror = m
+	r.revocations.mirror, r.revocationsWanted = m, make(chan struct{}, 1)
 	r.view.Store(&view{catalogs: catalogs{source: listing{err: errNotListed}}})
 	if m.Started != nil {
 		m.Started(r.report)

@@ -26,6 +26,9 @@ type streamFollower struct {
 	stopShards []context.CancelFunc
 	running    sync.WaitGroup
 
+	// startingSince is the time of the first listing after which copying should start, or zero once it has.
+	startingSince time.Time
+
 	settings outcome
 	// settledMicros is when the stream was last known to need no copying, apart from the running shards. It begins as
 	// the time of the first listing.
@@ -49,6 +52,7 @@ func (f *streamFollower) run(ctx context.Context) {
 func (f *streamFollower) step(ctx context.Context, c catalogs) (err error) {
 	p := c.pair(f.name)
 	if v := decide(p); !v.copies {
+		f.startingSince = time.Time{}
 		if f.stop(); v.state == mirrorstatus.Writable {
 			f.settledMicros.Store(c.target.at.UnixMicro())
 		}
@@ -56,6 +60,9 @@ func (f *streamFollower) step(ctx context.Context, c catalogs) (err error) {
 	}
 	if c.source.err != nil {
 		return nil //nolint:nilerr // the report has the listing's error once for all streams
+	}
+	if f.awaitsRevocations(p, c.target.at) {
+		return nil
 	}
 	if needsSettings(p) {
 		err = withSlot(ctx, f.limits.chores, func(ctx context.Context) (err error) {
@@ -71,6 +78,7 @@ func (f *streamFollower) step(ctx context.Context, c catalogs) (err error) {
 		f.stop()
 	}
 	f.latest.Store(&p)
+	f.startingSince = time.Time{}
 	for _, s := range f.startShards(ctx, logShards(p.dst)) {
 		s.noteListing(p, c.source.at)
 	}
