@@ -24,7 +24,7 @@ gap receives too_old. A stream rejects clients until it is complete. Repeat the 
 The default backup is the newest one that contains the selected streams. With --until, the backups before and after that
 time are combined, so that a later trim or deletion is undone. Warnings report the streams that may lack records.
 
-The revocations of the selected and the newest backup are merged first. If that fails, no stream is restored.`,
+The revocations of the selected and of newer backups are merged first. If that fails, no stream is restored.`,
 		Example: `  felix backup restore ./backups
   felix backup restore s3://acme/felix --stream orders --as orders-copy --until 2026-03-01T12:00:00Z`,
 	}

@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 
 	"felix.dev/felix/broker/admin"
@@ -58,11 +60,13 @@ func (r *Repository) restoreRevocations(ctx context.Context, b Broker, sel selec
 	if err != nil {
 		return err
 	}
-	if o.As != (admin.Name{}) && o.As.Tenant != o.Streams[0].Tenant {
-		entries = revocations.Renamed(entries, o.Streams[0].Tenant, o.As.Tenant)
-	} else {
-		entries = revocations.ScopeOf(o.Streams, len(o.Streams) == 0).Select(entries)
+	if o.As != (admin.Name{}) && o.As.Tenant != o.Streams[0].Tenant { // one subject can name different users in two tenants
+		if from := o.Streams[0].Tenant; revocations.Revokes(entries, from) {
+			adminretry.Noticef(ctx, "warning: the revocations of tenant %s do not apply in tenant %s; if both have the same users, revoke them there too", from, o.As.Tenant)
+		}
+		return nil
 	}
+	entries = revocations.ScopeOf(o.Streams, len(o.Streams) == 0).Select(entries)
 	_, err = adminretry.Do(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, revocations.Store(ctx, b, entries) })
 	if err != nil {
 		return fmt.Errorf("no stream was restored: %w; to restore the streams although revoked tokens may then read them, use --no-revocations", err)
@@ -70,14 +74,15 @@ func (r *Repository) restoreRevocations(ctx context.Context, b Broker, sel selec
 	return nil
 }
 
-// readRevocations returns the entries of the selected backups and of the newest usable one, which also has the subjects
-// that were revoked since.
-func (r *Repository) readRevocations(ctx context.Context, sel selection) (entries []admin.Revocation, _ error) {
-	read := map[string]bool{}
+// readRevocations returns the entries of the selected backups, and the later changes of their tenants' lists. The
+// newest backups can be those of another tenant or of a rebuilt cluster, so it reads back to one with the same streams.
+func (r *Repository) readRevocations(ctx context.Context, sel selection) ([]admin.Revocation, error) {
+	read, tenants, entries := map[string]bool{}, map[string]bool{}, map[admin.Revocation]bool{}
 	for _, s := range sel.streams {
-		if !read[s.backup] {
-			read[s.backup], entries = true, append(entries, s.revocations...)
+		for i := 0; !read[s.backup] && i < len(s.revocations); i++ {
+			entries[s.revocations[i]], tenants[s.revocations[i].Tenant] = true, true
 		}
+		read[s.backup], tenants[s.Spec.Tenant] = true, true
 	}
 	ids, err := r.listIDs(ctx)
 	if err != nil {
@@ -87,12 +92,23 @@ func (r *Repository) readRevocations(ctx context.Context, sel selection) (entrie
 		if read[id] {
 			break
 		}
-		switch n, err := r.readNotes(ctx, id); {
-		case isUnusable(err):
+		n, err := r.readNotes(ctx, id)
+		if isUnusable(err) {
 			adminretry.Noticef(ctx, "warning: the revocations of the newer backup %s are not restored: %v", id, err)
-		case !errors.Is(err, fs.ErrNotExist): // otherwise the backup was pruned after it was listed
-			return append(entries, n.Revocations...), err
+		} else if err != nil && !errors.Is(err, fs.ErrNotExist) { // a backup can be pruned after it was listed
+			return nil, err
+		}
+		for i := range n.Revocations {
+			if tenants[n.Revocations[i].Tenant] {
+				entries[n.Revocations[i]] = true
+			}
+		}
+		if !slices.ContainsFunc(sel.streams, func(s *restoreSource) bool { _, found := n.Streams[s.Incarnation]; return !found }) {
+			break
 		}
 	}
-	return entries, nil
+	// The newest come first, so that a lift ends an old cutoff before a later revocation can inherit it.
+	return slices.SortedFunc(maps.Keys(entries), func(a, b admin.Revocation) int {
+		return cmp.Or(b.RevokedAt.Compare(a.RevokedAt), b.EndedAt.Compare(a.EndedAt))
+	}), nil
 }

@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/cli/devcluster"
 	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/goldenfile"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func (d *deployment) revoke(tenant, subject string) {
@@ -96,13 +98,48 @@ func TestRestoreKeepsSubjectsRevoked(t *testing.T) {
 	begin(RestoreOptions{NoRevocations: true})
 	begin(ordersAs("copy"), "dev/ann", "dev/cy")
 	begin(RestoreOptions{}, "dev/ann", "dev/cy", "other/zoe")
+}
 
-	// The lift in the backup's tenant must not end an older revocation in another tenant.
-	longAgo := time.Now().Add(-time.Hour)
-	testkit.Must(t, target.MergeRevocations(t.Context(), []admin.Revocation{{Tenant: "new", Subject: "bo", Cutoff: longAgo, RevokedAt: longAgo}}))
-	renamed := ordersAs("orders")
-	renamed.As.Tenant = "new"
-	begin(renamed, "dev/ann", "dev/cy", "new/ann", "new/bo", "new/cy", "other/zoe")
+func TestRestoredClusterRejectsRevokedClients(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c, r := simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())
+		start := func(name string) (*simcluster.Node, *deployment) {
+			n := c.AddStandalone(name).Start()
+			return n, &deployment{Client: n.Admin(), t: t, records: n.Client()}
+		}
+		_, source := start("source")
+		source.create(admin.StreamSpec{Name: named("orders")})
+		source.publish("orders", 1, 0)
+		source.revoke("dev", "ann")
+		old := r.create(source).ID
+		source.revoke("dev", "bo")
+		r.create(source)
+		_, unrelated := start("unrelated")
+		unrelated.create(admin.StreamSpec{Name: named("other")})
+		unrelated.revoke("other", "zoe")
+		r.create(unrelated)
+
+		node, target := start("target")
+		renamed, notices := ordersAs("orders"), ""
+		renamed.As.Tenant = "new"
+		_, err := r.Restore(adminretry.WithNotices(t.Context(), func(text string) { notices += text }), beforeBegin{target, func() {}}, renamed)
+		if err == nil || !strings.Contains(err.Error(), notCreated) || !strings.Contains(notices, "do not apply in tenant new") {
+			t.Errorf("restore into another tenant: got the notices %q and error %v, want a warning and %q", notices, err, notCreated)
+		}
+		target.wantRevoked("after a restore into another tenant")
+
+		r.restore(target, RestoreOptions{Backup: old})
+		target.wantRevoked("after a restore", "dev/ann", "dev/bo")
+		orders := client.Stream{Namespace: "default", Name: "orders"}
+		for _, subject := range []string{"ann", "bo"} {
+			if got, err := node.TryRead(subject, orders); !errors.Is(err, client.ErrUnauthenticated) || !strings.Contains(err.Error(), "revoked") {
+				t.Errorf("read as %s: got %q, %v, want a revoked token", subject, got, err)
+			}
+		}
+		if got, err := node.TryRead("cy", orders); got != "orders-0" || err != nil {
+			t.Errorf("read as another user: got %q, %v, want the first record", got, err)
+		}
+	})
 }
 
 func TestRevocationsWithoutPermission(t *testing.T) {

@@ -47,8 +47,6 @@ type Lists struct {
 	Entries []admin.Revocation
 	// Revision covers every list that the credential may read.
 	Revision string
-	// Unsupported is set if the broker's release has no revocations.
-	Unsupported bool
 	// Denied has the tenants of the scope whose lists the credential may not read.
 	Denied []string
 }
@@ -60,7 +58,7 @@ func ReadPermission(tenant string) string { return "stream.read on stream:" + te
 func Read(ctx context.Context, from Broker, s Scope) (Lists, error) {
 	all, err := from.Revocations(ctx, admin.RevocationQuery{Lifted: true})
 	if admin.IsUnknownPath(err) {
-		return Lists{Unsupported: true}, nil
+		return Lists{}, nil
 	} else if err != nil {
 		return Lists{}, fmt.Errorf("read the revocations: %w", err)
 	}
@@ -72,7 +70,7 @@ func Read(ctx context.Context, from Broker, s Scope) (Lists, error) {
 		// The first response does not distinguish an empty list from a hidden one.
 		if _, err := from.Revocations(ctx, admin.RevocationQuery{Tenant: tenant}); isForbidden(err) {
 			lists.Denied = append(lists.Denied, tenant)
-		} else if err != nil {
+		} else if err != nil && !admin.IsUnknownPath(err) { // during an upgrade, an older broker can receive this request
 			return Lists{}, fmt.Errorf("read the revocations of tenant %s: %w", tenant, err)
 		}
 	}
@@ -127,15 +125,9 @@ func remedyFor(err error, tenant string) string {
 // IsActive reports whether an entry is a revocation and not a marker.
 func IsActive(e admin.Revocation) bool { return !e.Cutoff.IsZero() }
 
-// Renamed returns the revocations of one tenant for another. It merges the entries first, and then removes every trace
-// of lifts and expiries, which would end the other tenant's own revocations.
-func Renamed(entries []admin.Revocation, from, to string) (renamed []admin.Revocation) {
-	for e := range new(revocation.List).Merge(byTenant(entries)[from]...).After("") {
-		if e.Active() {
-			renamed = append(renamed, admin.Revocation{Tenant: to, Subject: e.Subject, Cutoff: e.Cutoff, Expires: e.Expires, RevokedAt: e.RevokedAt})
-		}
-	}
-	return renamed
+// Revokes reports whether a tenant has a revoked subject once the entries are merged.
+func Revokes(entries []admin.Revocation, tenant string) bool {
+	return new(revocation.List).Merge(byTenant(entries)[tenant]...).Active() > 0
 }
 
 func byTenant(entries []admin.Revocation) map[string][]revocation.Entry {
