@@ -13,6 +13,7 @@ import (
 	"felix.dev/felix/broker/internal/access/downstream"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/ops/adminapi"
+	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/rules/revocation"
 )
@@ -48,14 +49,21 @@ func (b *Broker) revocationAge() (age time.Duration) {
 	return age
 }
 
-// catalogAge returns the time since the last contact with the metadata leader, or 0 if there was none or m leads.
-func (m *member) catalogAge() time.Duration {
-	if g, ok := m.cluster.Group(catalog.MetadataGroup); ok {
-		if l := g.Leadership(); !l.Leading && !l.LastContact.IsZero() {
-			return time.Since(l.LastContact)
-		}
+// catalogAge returns the time since the last contact with the metadata leader, or 0 if there was none or m leads. A stuck
+// replica still receives heartbeats, so its age starts when it got stuck.
+func (m *member) catalogAge() (age time.Duration) {
+	g, ok := m.cluster.Group(catalog.MetadataGroup)
+	if !ok {
+		return 0
 	}
-	return 0
+	l := g.Leadership()
+	if !l.Leading && !l.LastContact.IsZero() {
+		age = time.Since(l.LastContact)
+	}
+	if stuck, ok := errors.AsType[*quorum.StuckError](l.Stuck); ok {
+		age = max(age, time.Since(stuck.Since))
+	}
+	return age
 }
 
 // watchRevocation implements auth.Config.WatchRevocation.

@@ -19,10 +19,13 @@ import (
 )
 
 const (
-	// pollRetry is the delay after a failed poll. declinedRetry replaces it if upstream has never given the relay a list.
+	// pollRetry is the delay after a failed poll. declinedRetry replaces it if upstream refuses the relay and has never
+	// given it a list.
 	pollRetry, declinedRetry = 500 * time.Millisecond, 30 * time.Second
 	// reportDelay is how long a relay waits before it reports upstream that the relays below it are behind.
 	reportDelay = 200 * time.Millisecond
+	// isolationTime is the time without a list from upstream after which a relay sends its pollers to another relay.
+	isolationTime = downstream.MaxWait + time.Second
 	// maxRevocations limits a tenant's revocations. It exceeds a broker's limit, because a lift can arrive late.
 	maxRevocations = 4 * revocation.MaxEntries
 )
@@ -30,8 +33,8 @@ const (
 // poller follows a tenant's revocation list for as long as the tenant has an upstream client.
 type poller struct {
 	state    atomic.Pointer[listState] // only the poller's goroutine stores it
-	answered chan struct{}             // closed once the state is not Pending
-	dialed   chan struct{}             // ends the delay after an error
+	answered chan struct{}             // closed once the state is not Pending, or upstream has rejected the relay's token
+	retry    chan struct{}             // ends the delay after an error
 	// pinned is set once a revocable token of the tenant was verified. Its sessions can be idle for any time, so the
 	// client then stays open. The configuration limits the tenants of such tokens.
 	pinned atomic.Bool
@@ -40,18 +43,21 @@ type poller struct {
 
 // listState is the immutable result of the polls so far.
 type listState struct {
-	downstream.Snapshot // without Age
+	downstream.Snapshot // without Age and Isolated
 
-	revision  uint64    // of the last upstream list that was merged completely
-	currentAt time.Time // when the list was known to be current; zero if upstream has never sent one
-	err       error     // the error of the last poll
+	revision  uint64        // of the last upstream list that was merged completely
+	currentAt time.Time     // when the list was known to be current; zero if upstream has never sent one
+	fetchedAt time.Time     // when upstream last sent a list, or else when the poller started
+	err       error         // the error of the last poll
+	rejection *stream.Error // set if err means that upstream does not accept the relay's token
 }
 
 // startPoller starts the poller of a new upstream entry. The caller holds mu.
 func (r *Relay) startPoller(u *upstream) {
 	ctx, stop := context.WithCancel(r.ctx)
-	p := &poller{answered: make(chan struct{}), dialed: make(chan struct{}, 1), stop: stop}
-	p.state.Store(&listState{Snapshot: downstream.Snapshot{Pending: true, Instance: rand.Uint64()}}) //nolint:gosec // not a secret
+	p := &poller{answered: make(chan struct{}), retry: make(chan struct{}, 1), stop: stop}
+	instance := rand.Uint64() //nolint:gosec // not a secret
+	p.state.Store(&listState{Snapshot: downstream.Snapshot{Pending: true, Instance: instance}, fetchedAt: time.Now()})
 	u.poller = p
 	r.pollers.Store(u.tenant, p)
 	r.tasks.Go(func() {
@@ -69,22 +75,36 @@ func (r *Relay) poll(ctx context.Context, u *upstream) {
 			r.notePollError(u, err)
 		}
 		now := p.state.Load()
-		if before.Pending && !now.Pending {
+		if (!now.Pending || now.rejection != nil) && !isClosed(p.answered) {
 			close(p.answered)
 		}
 		r.cfg.Downstream.Wake(u.tenant)
 		switch {
-		case err != nil && now.Declined && now.currentAt.IsZero():
-			_ = sleep.UntilWoken(ctx, declinedRetry, p.dialed) // the loop checks ctx
-		case err != nil && now.Declined:
-			_ = sleep.UntilWoken(ctx, downstream.MaxWait, p.dialed)
 		case err != nil:
-			_ = sleep.UntilWoken(ctx, pollRetry, p.dialed)
+			_ = sleep.UntilWoken(ctx, now.retryDelay(), p.retry) // the loop checks ctx
 		case now.Pending: // short polls carry the reports that reveal a loop
 			wait = min(2*wait, downstream.MaxWait)
 		default:
 			wait = r.nextWait(ctx, u.tenant, now.Source != before.Source)
 		}
+	}
+}
+
+// retryDelay returns the delay after a failed poll. A relay that has a list to keep current never waits long.
+func (s *listState) retryDelay() time.Duration {
+	switch {
+	case !s.Declined && s.rejection == nil:
+		return pollRetry
+	case s.currentAt.IsZero():
+		return declinedRetry
+	}
+	return downstream.MaxWait
+}
+
+// retryIfRejected makes the poller try again if a rejected token keeps it from fetching the first list.
+func (p *poller) retryIfRejected() {
+	if st := p.state.Load(); st.Pending && st.rejection != nil {
+		sleep.Wake(p.retry)
 	}
 }
 
@@ -154,6 +174,7 @@ func (r *Relay) fetchList(ctx context.Context, u *upstream, wait time.Duration) 
 func (s *listState) completed(first *wire.RevocationPage) *listState {
 	next := *s
 	next.revision, next.Source, next.Pending, next.Declined, next.err = first.Revision, first.Source, false, first.Declined, nil
+	next.fetchedAt, next.rejection = time.Now(), nil
 	if !first.Declined || first.AgeMS > 0 {
 		next.currentAt = time.Now().Add(-time.Duration(min(first.AgeMS, 1<<40)) * time.Millisecond)
 	}
@@ -164,7 +185,11 @@ func (s *listState) completed(first *wire.RevocationPage) *listState {
 // upstreams and narrow tokens must keep working.
 func (r *Relay) notePollError(u *upstream, err error) {
 	st := *u.poller.state.Load()
-	declined := isUnsupported(err) || r.asDenial(err) != nil || r.toStreamError(err).Reason == "relay_loop"
+	e := r.toStreamError(err)
+	declined := isUnsupported(err) || e.IsUpstreamDenial() || e.Reason == "relay_loop"
+	if st.rejection = nil; !declined && e.Reason == wire.ReasonUpstreamForbidden {
+		st.rejection = e
+	}
 	if declined && !st.Declined && u.poller.pinned.Load() {
 		r.cfg.Log.Warn("upstream does not send the revocation list, so new revocations do not apply on this relay",
 			slog.String("tenant", u.tenant), slog.Any("error", err))
@@ -195,7 +220,7 @@ func (r *Relay) Revocations(tenant string) downstream.Snapshot {
 	}
 	st := p.state.Load()
 	s := st.Snapshot
-	s.Age = st.age()
+	s.Age, s.Isolated = st.age(), !st.Declined && time.Since(st.fetchedAt) >= isolationTime
 	return s
 }
 
@@ -208,7 +233,9 @@ func (s *listState) age() time.Duration {
 
 // RetainRevocations implements downstream.Tracker.Retain.
 func (r *Relay) RetainRevocations(tenant string) (release func()) {
-	r.upstream(tenant)
+	if u := r.upstream(tenant); u != nil {
+		u.poller.retryIfRejected()
+	}
 	return r.retainClient(tenant)
 }
 
@@ -221,17 +248,24 @@ func (r *Relay) AwaitRevocations(ctx context.Context, tenant string, limit time.
 			return r.closingError()
 		}
 	}
-	if isClosed(p.answered) {
+	if !p.state.Load().Pending {
 		return nil
 	}
+	p.retryIfRejected()
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	select {
 	case <-p.answered:
-		return nil
 	case <-ctx.Done():
+	}
+	switch st := p.state.Load(); {
+	case !st.Pending:
+		return nil
+	case st.rejection != nil:
+		return new(*st.rejection)
+	default:
 		return &stream.Error{
-			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonUpstream, Err: p.state.Load().err,
+			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: ReasonUpstream, Err: st.err,
 			Message: "upstream cannot be reached, and the relay does not have the tenant's revocation list yet",
 		}
 	}
@@ -260,6 +294,8 @@ func (r *Relay) RevocationStatus() (age time.Duration, problems []string) {
 		}
 		st := p.state.Load()
 		switch age = max(age, st.age()); {
+		case st.Pending && st.rejection != nil:
+			problems = append(problems, fmt.Sprintf("tenant %s: tokens are not accepted: %s", name, st.rejection.Message))
 		case st.Pending:
 			problems = append(problems, fmt.Sprintf("tenant %s: tokens are not accepted until upstream sends the revocation list", name))
 		case st.err != nil || st.Declined:

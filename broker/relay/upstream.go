@@ -95,7 +95,7 @@ func (r *Relay) dial(u *upstream) (*client.Client, error) {
 		return nil, err
 	}
 	if u.dialErr.Swap(nil) != nil && u.poller != nil {
-		sleep.Wake(u.poller.dialed)
+		sleep.Wake(u.poller.retry)
 	}
 	return u.client, nil
 }

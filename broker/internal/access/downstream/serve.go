@@ -17,14 +17,14 @@ const (
 	pageBytes, entryBytes = 128 << 10, 128
 	// maxServedLists limits the earlier lists of a tenant. A relay with an older one fetches the whole list.
 	maxServedLists = 8
-	// isolatedWait limits a poll at an isolated broker. It paces the relay if every broker is isolated.
+	// isolatedWait limits a poll at an isolated broker or relay. It paces the poller if all of its upstreams are isolated.
 	isolatedWait = 250 * time.Millisecond
 )
 
 // Errors of Serve.
 var (
 	ErrLoop     = errors.New("the relays form a loop")
-	ErrIsolated = errors.New("the broker has no contact with the metadata leader, so its revocation list may be outdated")
+	ErrIsolated = errors.New("the upstream broker or relay cannot refresh its own revocation list")
 )
 
 // Serve responds to a relay's request, which the caller has authorized.
@@ -51,10 +51,10 @@ func (t *Tracker) Serve(ctx context.Context, l Link, m *wire.RevocationFetch) (*
 		base := tn.servedList(m.Revision)
 		t.mu.Unlock()
 		switch isNew := m.Initial || m.After != "" || s.List.Revision() != m.Revision || s.Source != m.Source; {
+		case s.Isolated && expired && (s.Pending || !isNew): // the relay tries another upstream
+			return nil, ErrIsolated
 		case s.Pending && expired:
 			return &wire.RevocationPage{Pending: true}, nil
-		case s.Isolated && expired && !isNew: // the relay tries another broker
-			return nil, ErrIsolated
 		case !s.Pending && (isNew || expired):
 			return pageOf(&s, base, m.After), nil
 		}

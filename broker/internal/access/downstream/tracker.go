@@ -47,7 +47,7 @@ type Snapshot struct {
 	Source, Instance  uint64
 	Age               time.Duration
 	Pending, Declined bool
-	// Isolated is set on a cluster member that has lost contact with the metadata leader.
+	// Isolated is set if changes no longer arrive from the metadata leader, or on a relay from its upstream.
 	Isolated bool
 }
 

@@ -19,6 +19,7 @@ import (
 	"felix.dev/felix/broker/internal/brokertest"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
@@ -203,6 +204,47 @@ func TestRestartedRelayWaitsForItsFirstRevocationList(t *testing.T) {
 	})
 }
 
+func TestRelayWithARejectedTokenReportsItAndBacksOff(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		r := startRelayTree(t)
+		rejected, replace := upstreamToken(t, r.ann) // upstream does not trust its key
+		relay := r.AddRelay("relay", []*simcluster.Node{r.core}, rejected).Start()
+		cfg, began := r.ClientConfig(relay), time.Now()
+		_, err := client.Dial(t.Context(), cfg)
+		if took := time.Since(began); reasonOf(err) != wire.ReasonUpstreamForbidden || !errors.Is(err, client.ErrRetryable) || took > time.Second {
+			t.Errorf("dial: got %v after %v, want a retryable upstream_forbidden at once", err, took)
+		}
+		r.wantReadyWith(relay, "rejected the relay's own token")
+		time.Sleep(5 * time.Second)
+		before := r.Net.Writes("relay")
+		time.Sleep(time.Minute)
+		if writes := r.Net.Writes("relay") - before; writes > 100 {
+			t.Errorf("an unused relay made %d writes in a minute, want at most 100", writes)
+		}
+		replace(r.Mint("stream.subscribe:stream:dev/*/*"))
+		_, _ = client.Dial(t.Context(), cfg) // fails with the last error, and makes the relay try again
+		time.Sleep(time.Second)
+		relay.Client()
+	})
+}
+
+func TestRelayLeavesAnUpstreamRelayWhoseListIsStale(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		r := startRelayTree(t)
+		cut, healthy := r.relay("cut", r.core), r.relay("healthy", r.core)
+		far := r.AddRelay("far", []*simcluster.Node{cut, healthy}, func(cfg *broker.Config) { cfg.Auth.Keys[simcluster.Tenant] = r.keys }).Start()
+		sub := r.mustSubscribe(far)
+		r.Net.Cut("core", "cut")
+		time.Sleep(6 * time.Second)
+		began := time.Now()
+		_, err := r.core.Admin().Revoke(brokertest.Bounded(t), admin.RevokeRequest{Tenant: simcluster.Tenant, Subject: "ann"})
+		testkit.Must(t, err)
+		r.wantEnded(sub, began)
+	})
+}
+
 func TestPartitionedRelayKeepsItsRevocations(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -275,6 +317,26 @@ func TestRelayOfUpstreamWithoutRevocationFetch(t *testing.T) {
 		r.mustSubscribe(relay)
 		r.wantReadyWith(relay, "new revocations do not apply")
 		r.revoke("ann", "relay") // the broker sees only the requests of a released relay
+	})
+}
+
+func TestRelayLeavesABrokerWhoseDiskHangs(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := brokertest.StartCluster(t)
+		r := newRelayTree(t, c, c.Node("a"))
+		brokertest.CreateStream(t, r.core, admin.StreamSpec{Name: brokertest.Named("s")})
+		relay := r.relay("relay", c.Node("z"))
+		relay.Client()
+		_, release := c.Node("z").Disk().Hold(faultfs.OpDatasync, nil)
+		defer release()
+		for _, subject := range []string{"bob", "ann"} { // the first change blocks the broker
+			_, err := r.core.Admin().Revoke(brokertest.Bounded(t), admin.RevokeRequest{Tenant: simcluster.Tenant, Subject: subject})
+			testkit.Must(t, err)
+			time.Sleep(5 * time.Second)
+		}
+		r.wantRejected(relay, wire.CodeRevoked)
 	})
 }
 
