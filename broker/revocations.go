@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"time"
@@ -114,7 +115,7 @@ func (u unrevokedTokens) check(ctx context.Context, token string, p *auth.Princi
 		}
 	}
 	if p.Ended() == auth.ReasonRevoked {
-		return nil, &auth.Error{Reason: auth.ReasonRevoked}
+		return nil, &auth.Error{Reason: auth.ReasonRevoked, Err: fmt.Errorf("subject %q of tenant %s", p.Subject, p.Tenant)}
 	}
 	return p, nil
 }

@@ -83,7 +83,7 @@ type consumer struct {
 //
 // Consume retries transient errors indefinitely. It returns an error if the stream is deleted, a request is rejected
 // permanently, or the last acknowledgements cannot be confirmed. If Config.Device is set, it also waits for
-// Config.TokenSource or TokenFile to replace an expired token.
+// Config.TokenSource or TokenFile to replace an expired token. It always waits for them to replace a revoked one.
 //
 // If the broker does not apply group policies, Consume applies the default policy itself, and dead letters have no
 // reason.

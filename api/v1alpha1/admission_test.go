@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	crdvalidation "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation"
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
+	"sigs.k8s.io/yaml"
 
 	"felix.dev/felix/internal/testkit/crdtest"
 )
@@ -99,9 +100,12 @@ func TestCRDs(t *testing.T) {
 			if errs := crdvalidation.ValidateCustomResourceDefinition(t.Context(), a.CRD); len(errs) > 0 {
 				t.Error(errs.ToAggregate())
 			}
-			// `kubectl apply` stores the whole object in an annotation, whose size is limited.
+			// `kubectl apply` stores the whole object as JSON in an annotation, whose size is limited.
 			text, err := os.ReadFile(filepath.Join(bases, "felix.dev_"+plural+".yaml"))
 			if err != nil {
+				t.Fatal(err)
+			}
+			if text, err = yaml.YAMLToJSON(text); err != nil {
 				t.Fatal(err)
 			}
 			if len(text) > 200_000 {

@@ -405,7 +405,7 @@ func TestReasonsAreComplete(t *testing.T) {
 		}
 		seen[r] = true
 	}
-	if len(seen) != 12 {
+	if len(seen) != 13 {
 		t.Errorf("got %d reasons", len(seen))
 	}
 }

@@ -83,6 +83,9 @@ func allMetrics(t *testing.T) map[string]metricDesc {
 	if err := m.CollectBackground(func() map[string]int { return map[string]int{"retention": 0} }); err != nil {
 		t.Fatal(err)
 	}
+	if err := m.CollectRevocationAge(func() time.Duration { return 0 }); err != nil {
+		t.Fatal(err)
+	}
 	if err := m.CollectOIDC(func() int { return 0 }); err != nil {
 		t.Fatal(err)
 	}

@@ -46,6 +46,11 @@ func BenchmarkIdleWithRevocations(b *testing.B) {
 
 	// Each broker's subscribers have their own process, because together they can exceed the open-file limit.
 	subscribers := []*proc.Process{without.startSubscribers(b), with.startSubscribers(b)}
+	b.Cleanup(func() {
+		if b.Failed() {
+			b.Logf("subscribers:\n%s\n%s", subscribers[0].Stdout(), subscribers[1].Stdout())
+		}
+	})
 	deadline := time.Now().Add(90 * time.Second)
 	for _, p := range subscribers {
 		for ; !strings.Contains(p.Stdout(), subscribedLine); time.Sleep(100 * time.Millisecond) {

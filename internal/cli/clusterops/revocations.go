@@ -49,10 +49,28 @@ type RevocationChange struct {
 	keep   time.Duration
 }
 
+// subjectFlag rejects a repetition, which would otherwise leave the first subject unchanged without a message.
+type subjectFlag struct{ value *string }
+
+// String implements pflag.Value.
+func (f subjectFlag) String() string { return *f.value }
+
+// Type implements pflag.Value.
+func (subjectFlag) Type() string { return "string" }
+
+// Set implements pflag.Value.
+func (f subjectFlag) Set(subject string) error {
+	if *f.value != "" {
+		return errors.New("the command takes one subject; run it once for each")
+	}
+	*f.value = subject
+	return nil
+}
+
 // NewRevoke returns a revocation, and adds its flags to f.
 func NewRevoke(f *pflag.FlagSet) *RevocationChange {
 	c := &RevocationChange{flags: f}
-	f.StringVar(&c.Subject, "subject", "", "subject whose tokens to reject, without the tenant (required)")
+	f.Var(subjectFlag{&c.Subject}, "subject", "subject whose tokens to reject, without the tenant (required)")
 	f.StringVar(&c.before, "before", "", `reject tokens issued before this RFC 3339 time, or more than this duration ago; "forever" bans the subject (default one minute from now)`)
 	f.DurationVar(&c.keep, "keep", 0, "end the revocation after this time, which must exceed the tokens' lifetime (default until it is lifted)")
 	return c
@@ -61,7 +79,7 @@ func NewRevoke(f *pflag.FlagSet) *RevocationChange {
 // NewLift returns the lift of a revocation, and adds its flags to f.
 func NewLift(f *pflag.FlagSet) *RevocationChange {
 	c := &RevocationChange{flags: f, lift: true}
-	f.StringVar(&c.Subject, "subject", "", "subject whose tokens to accept again (required)")
+	f.Var(subjectFlag{&c.Subject}, "subject", "subject whose tokens to accept again (required)")
 	return c
 }
 

@@ -33,7 +33,7 @@ func (c *RevocationChange) Text(e *admin.Revocation) string {
 }
 
 func delayNote(e *admin.Revocation) string {
-	if wait := e.Cutoff.Sub(e.RevokedAt).Round(time.Second); wait > 0 {
+	if wait := e.Cutoff.Sub(e.RevokedAt).Round(time.Second); wait > 0 && (e.Expires.IsZero() || e.Expires.After(e.Cutoff)) {
 		return " (in " + term.Duration(wait) + ")"
 	}
 	return ""

@@ -148,6 +148,16 @@ func TestCombineKeepsOneReportPerRelay(t *testing.T) {
 	}
 }
 
+// Such a relay still serves the records that it has, but learns of no further revocation.
+func TestRelayWithARevokedTokenIsUnconfirmed(t *testing.T) {
+	b, link := newTestBroker(), linkOf(1)
+	link.Principal = link.Principal.WithLifetime(auth.Lifetime{Revoked: func() bool { return true }})
+	b.Note(link, "r")
+	if got, want := b.Confirm(t.Context(), "t"), []wire.RelayReport{{ID: "r", Host: "192.0.2.1", State: Denied}}; !slices.Equal(got, want) {
+		t.Errorf("Confirm: got %+v, want %+v", got, want)
+	}
+}
+
 // FuzzEntries verifies that an accepted page can be merged, and is served again with the same content.
 func FuzzEntries(f *testing.F) {
 	f.Add(`{"entries":[{"subject":"a","cutoff":0,"revoked_at":1},{"subject":"b","revoked_at":2,"lifted_through":2}]}`)

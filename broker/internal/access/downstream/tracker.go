@@ -192,13 +192,12 @@ func printable(text string) string {
 // reports returns the relays of a tenant. The caller holds mu.
 func (tn *tenant) reports() (all []wire.RelayReport) {
 	for _, r := range tn.records {
-		if r.principal.Ended() == auth.ReasonRevoked { // it has no access, and must not spoil its own revocation
-			continue
-		}
 		first := len(all)
 		all = append(append(all, r.self), r.below...)
 		for i := first; i < len(all); i++ {
-			if all[i].State == Polling && time.Since(r.polledAt) >= lapseTime {
+			if r.principal.Ended() == auth.ReasonRevoked { // it cannot fetch the list, but still serves the records that it has
+				all[i].State = Denied
+			} else if all[i].State == Polling && time.Since(r.polledAt) >= lapseTime {
 				all[i].State = Lapsed
 			}
 		}

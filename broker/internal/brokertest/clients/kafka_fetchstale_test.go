@@ -37,6 +37,8 @@ func TestDeposedLeaderReportsNoCommittedOffsetAsOutOfRange(t *testing.T) {
 		wantCode(t, direct.fetch("orders", first+100).ErrorCode, kerr.OffsetOutOfRange)
 
 		f.cutOff(f.Node("n3"))
+		f.Net.Cut("relay", "n1") // the relay would leave a broker whose revocation list is stale
+		f.Net.Cut("relay", "n2")
 		time.Sleep(5 * time.Second)
 		producer, since := f.login("n1", f.Token), time.Now().UnixMilli()
 		producer.produce("orders", one("b"), nil)

@@ -109,6 +109,15 @@ func TestRevocationSurvivesRestartsAndGrowth(t *testing.T) {
 		_, err = b.Admin().LiftRevocation(t.Context(), simcluster.Tenant, "ann")
 		testkit.Must(t, err)
 		f.wantAdmitted(z, "after the lift", token, true)
+
+		f.AwaitInSync()
+		status, err := b.Admin().ClusterStatus(t.Context())
+		testkit.Must(t, err)
+		f.Node(status.Leader).PowerOff()
+		survivor := map[string]*simcluster.Node{"a": b, "b": z, "z": a}[status.Leader]
+		if _, err := survivor.Admin().Revoke(t.Context(), admin.RevokeRequest{Tenant: simcluster.Tenant, Subject: "cy"}); err != nil {
+			t.Errorf("revoke during an election: got %v, want success", err)
+		}
 	})
 }
 

@@ -96,7 +96,7 @@ func unconfirmedRelay(r wire.RelayReport) admin.Unconfirmed {
 	case downstream.Omitted:
 		return admin.Unconfirmed{Kind: "relay", Name: "(others)", Reason: "too many relays are connected to check them all"}
 	case downstream.Denied:
-		reason = "may not fetch the list; allow its upstream token to read every stream of the tenant"
+		reason = "may not fetch the list; give it a valid upstream token that can read every stream of the tenant"
 	case downstream.Silent:
 		reason = "does not fetch the list; upgrade it, and allow its upstream token to read every stream of the tenant"
 	}
