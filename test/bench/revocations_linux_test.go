@@ -92,7 +92,8 @@ func startIdleBroker(b *testing.B) *idleBroker {
 		Dir: b.TempDir(), Brokers: 1, FreePorts: true, Binary: binary,
 		Change: func(_ string, cfg *broker.Config) {
 			*cfg = broker.Config{DataDir: cfg.DataDir, Listen: cfg.Listen, Admin: cfg.Admin, TLS: cfg.TLS, Auth: cfg.Auth}
-			cfg.Limits.ConnectionsPerAddress = *idleSubjects + 1 // all subscribers share the loopback address
+			// The defaults admit fewer connections, and all subscribers share the loopback address.
+			cfg.Limits.Connections, cfg.Limits.ConnectionsPerAddress = *idleSubjects+1, *idleSubjects+1
 		},
 	})
 	testkit.Must(b, err)
