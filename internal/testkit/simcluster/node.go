@@ -281,12 +281,11 @@ func (n *Node) TryRead(subject string, stream client.Stream) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }() // also closes the subscription
 	sub, err := c.Subscribe(ctx, stream, client.SubscribeConfig{Start: client.Earliest()})
 	if err != nil {
 		return "", err
 	}
-	defer sub.Close()
 	event, err := sub.Next(ctx)
 	if err != nil {
 		return "", err

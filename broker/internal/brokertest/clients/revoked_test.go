@@ -242,13 +242,13 @@ func TestRevocationEndsOIDCSessions(t *testing.T) {
 	b.Create(admin.StreamSpec{Name: brokertest.Named("s")})
 	testkit.Eventually(t, "the issuer's keys", func() bool { return parts.Of(b.Broker).KeysCheck().Message == "" })
 	via, data, cutoff := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, b.Broker.HTTPURL(), time.Now().Add(-time.Minute)
-	get := func(url, token string) *http.Response { return sendWithToken(t, via, http.MethodGet, url, token, nil) }
+	get := func(url, token string) openResponse { return sendWithToken(t, via, http.MethodGet, url, token, nil) }
 	mint := func(issued any) string {
 		return idp.Token(key, map[string]any{"iat": issued, "p": []string{"stream.subscribe:stream:dev/*"}})
 	}
 	old, events := mint(cutoff.Add(-time.Minute).Unix()), data+brokertest.SocketStream+"events"
 	tokens := map[string]string{"old token": old, "token without iat": mint(nil), "read token": readTokenOf(t, via, data, old)}
-	feeds := map[string]*http.Response{}
+	feeds := map[string]openResponse{}
 	for name, token := range tokens {
 		feeds[name] = get(events, token)
 		equal(t, name+" is admitted at first", admitted(t, feeds[name]), true)

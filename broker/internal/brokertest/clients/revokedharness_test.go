@@ -109,13 +109,15 @@ func (f *revokedFixture) clientOf(n *simcluster.Node, token string, change ...fu
 	return n.Client(append([]func(*client.Config){func(cfg *client.Config) { cfg.Token = token }}, change...)...)
 }
 
-// send returns the response to an HTTP request. Its body is closed when the test ends.
-func (f *revokedFixture) send(method, url, token string, body io.Reader) *http.Response {
+// openResponse is a response whose body is closed when the test ends.
+type openResponse struct{ *http.Response }
+
+func (f *revokedFixture) send(method, url, token string, body io.Reader) openResponse {
 	f.t.Helper()
 	return sendWithToken(f.t, f.HTTP(), method, url, token, body)
 }
 
-func sendWithToken(t *testing.T, via *http.Client, method, url, token string, body io.Reader) *http.Response {
+func sendWithToken(t *testing.T, via *http.Client, method, url, token string, body io.Reader) openResponse {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, url, body)
 	testkit.Must(t, err)
@@ -123,11 +125,11 @@ func sendWithToken(t *testing.T, via *http.Client, method, url, token string, bo
 	response, err := via.Do(r)
 	testkit.Must(t, err)
 	t.Cleanup(func() { _ = response.Body.Close() })
-	return response
+	return openResponse{response}
 }
 
 // admitted reports whether a request succeeded. The only failure that it allows is a revocation.
-func admitted(t *testing.T, response *http.Response) bool {
+func admitted(t *testing.T, response openResponse) bool {
 	t.Helper()
 	if response.StatusCode == http.StatusOK {
 		return true
