@@ -65,12 +65,34 @@ func (c *Client) Read(ctx context.Context, s Stream, cfg ReadConfig) (events []E
 // OffsetForTime returns the offset of the oldest retained record of a shard that was appended at or after t. The found
 // result is false if there is none.
 func (c *Client) OffsetForTime(ctx context.Context, s Stream, shard uint32, t time.Time) (offset uint64, found bool, err error) {
-	if err := s.validate(); err != nil {
-		return 0, false, err
-	}
-	m, err := call[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: c.streamRef(s), Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0))})
+	m, err := c.searchTime(ctx, s, shard, t)
 	if err != nil {
 		return 0, false, err
 	}
 	return deref(m.Offset), m.Offset != nil, nil
+}
+
+func (c *Client) searchTime(ctx context.Context, s Stream, shard uint32, t time.Time) (*wire.OffsetValue, error) {
+	if err := s.validate(); err != nil {
+		return nil, err
+	}
+	return call[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: c.streamRef(s), Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0)), WithMark: true})
+}
+
+// startAtTime returns the offset of the first record since t in the shard of live, or else the shard's end and false.
+// The caller subscribes to the latest records first, so that a record that is appended during the search is not skipped.
+// The leader's mark replaces the end of a copy that lags.
+func (c *Client) startAtTime(ctx context.Context, s Stream, live *Subscription, t time.Time) (offset uint64, found bool, err error) {
+	var m *wire.OffsetValue
+	err = c.lookUp(ctx, live.cfg.retriesForever(), func() (err error) {
+		m, err = c.searchTime(ctx, s, live.cfg.Shard, t)
+		return err
+	})
+	switch {
+	case err != nil:
+		return 0, false, err
+	case m.Offset == nil:
+		return max(live.StartOffset(), m.Mark), false, nil
+	}
+	return *m.Offset, true, nil
 }

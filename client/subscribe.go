@@ -266,19 +266,13 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 	if !cfg.Checkpoint.IsZero() {
 		return c.Subscribe(ctx, s, cfg)
 	}
-	// Subscribe before looking up the offset, so that no record appended after the lookup is missed.
 	cfg.Start = Latest()
 	sub, err := c.Subscribe(ctx, s, cfg)
 	if err != nil {
 		return nil, err
 	}
-	var offset uint64
-	var found bool
-	err = c.lookUp(ctx, sub.cfg.retriesForever(), func() (err error) {
-		offset, found, err = c.OffsetForTime(ctx, s, cfg.Shard, t)
-		return err
-	})
-	if err == nil && !found {
+	offset, found, err := c.startAtTime(ctx, s, sub, t)
+	if err == nil && !found && offset == sub.StartOffset() {
 		return sub, nil
 	}
 	_ = sub.Close() // Subscription.Close always returns nil

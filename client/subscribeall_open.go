@@ -138,24 +138,19 @@ func (a *StreamSubscription) shardConfig(shard uint32) SubscribeConfig {
 	return cfg
 }
 
-// findTime reads the shard's end first, so that a record that is appended during the search is not skipped.
-func (a *StreamSubscription) findTime(ctx context.Context, shard uint32, since time.Time) (at wire.Start, found bool, err error) {
-	err = a.retryUnknown(ctx, shard, func() error {
-		sub, err := a.client.Subscribe(ctx, a.stream, a.probeConfig(shard, Latest()))
-		if err != nil {
-			return err
-		}
-		at = wire.StartAt(sub.Position())
-		_ = sub.Close() // Subscription.Close always returns nil
-		return a.client.lookUp(ctx, a.cfg.retriesForever(), func() error {
-			offset, ok, err := a.client.OffsetForTime(ctx, a.stream, shard, since)
-			if found = ok; found {
-				at = wire.StartAt(offset)
-			}
-			return err
-		})
+func (a *StreamSubscription) findTime(ctx context.Context, shard uint32, since time.Time) (wire.Start, bool, error) {
+	live, err := a.probe(ctx, a.probeConfig(shard, Latest()))
+	if err != nil {
+		return wire.Start{}, false, err
+	}
+	_ = live.Close() // Subscription.Close always returns nil
+	var offset uint64
+	var found bool
+	err = a.retryUnknown(ctx, shard, func() (err error) {
+		offset, found, err = a.client.startAtTime(ctx, a.stream, live, since)
+		return err
 	})
-	return at, found, err
+	return wire.StartAt(offset), found, err
 }
 
 func (a *StreamSubscription) findOldest(ctx context.Context, shard uint32) (uint64, error) {

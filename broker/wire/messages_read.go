@@ -81,6 +81,7 @@ type OffsetForTime struct {
 	Shard     uint32 `json:"shard"`
 	AtMicros  uint64 `json:"at_micros"`
 	RequestID uint64 `json:"request_id"`
+	WithMark  bool   `json:"with_mark,omitempty"` // requests OffsetValue.Mark
 }
 
 // MessageType returns "offset_for_time".
@@ -97,6 +98,8 @@ func (m *OffsetForTime) Target() Target {
 type OffsetValue struct {
 	Offset    *uint64 `json:"offset,omitempty"`
 	RequestID uint64  `json:"request_id"`
+	// Mark is a committed mark below which every record is older. It is 0 unless Offset is nil and the broker supports WithMark.
+	Mark uint64 `json:"mark,omitempty"`
 }
 
 // MessageType returns "offset_value".

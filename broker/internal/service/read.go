@@ -75,20 +75,24 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 
 func offsetForTime(ctx context.Context, c *Call, m *wire.OffsetForTime) (wire.Message, error) {
 	micros := int64(min(m.AtMicros, math.MaxInt64))
+	response := &wire.OffsetValue{RequestID: m.RequestID}
 	offset, found, err := c.Shard.OffsetForTime(ctx, micros)
 	// A stale mark hides only the newest records, so a record that was found is the right one. If there is none, the client
 	// starts at an end that it may have received from a newer leader, and would skip the hidden records.
 	if err == nil && !found {
 		if err = c.Shard.ConfirmMark(ctx); err == nil {
+			response.Mark = c.Shard.Mark() // before the search, which must cover it
 			offset, found, err = c.Shard.OffsetForTime(ctx, micros)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	response := &wire.OffsetValue{RequestID: m.RequestID}
 	if found {
 		response.Offset = &offset
+	}
+	if found || !m.WithMark {
+		response.Mark = 0
 	}
 	return response, nil
 }

@@ -132,3 +132,56 @@ func TestLastNoticesAMatchThatIsCompactedAfterTheSearch(t *testing.T) {
 		})
 	}
 }
+
+// The write 3 is older than the time, and is still in flight to the relay when the replay starts.
+func TestReplaySinceATimeSkipsOlderRecordsThatARelayLacks(t *testing.T) {
+	t.Parallel()
+	// Each function starts a replay, and returns a function that reads its first record.
+	for name, open := range map[string]func(*httpSite, time.Time) func() (string, error){
+		"SubscribeSince": func(s *httpSite, since time.Time) func() (string, error) {
+			sub, err := s.at.Client().SubscribeSince(brokertest.Bounded(s.t), brokertest.StreamOf("s"), since, client.SubscribeConfig{})
+			testkit.Must(s.t, err)
+			return func() (string, error) {
+				defer func() { _ = sub.Close() }()
+				e, err := sub.Next(brokertest.Bounded(s.t))
+				return string(e.Payload), err
+			}
+		},
+		"SubscribeAll": func(s *httpSite, since time.Time) func() (string, error) {
+			sub := brokertest.SubscribeAll(s.t, s.at.Client(), client.StreamConfig{Since: since})
+			return func() (string, error) {
+				e, err := sub.Next(brokertest.Bounded(s.t))
+				return string(e.Payload), err
+			}
+		},
+		"HTTP": func(s *httpSite, since time.Time) func() (string, error) {
+			feed := s.openFeed("since=" + since.Format(time.RFC3339Nano))
+			_, err := feed.Next()
+			testkit.Must(s.t, err)
+			return func() (string, error) {
+				e, err := feed.Next()
+				return e.Data, err
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				s := newHTTPSite(t, brokertest.WithHTTP)
+				s.at = s.c.AddRelay("relay", []*simcluster.Node{s.core}, brokertest.WithHTTP).Start()
+				s.create("Durable", 2)
+				s.produceInTurn(1, 0, 1)
+				s.openFeed("from=earliest").expect(t, 1, 3)
+				s.c.Net.Delay("core", "relay", 50*time.Millisecond, 0)
+				for range 4 { // the large records delay the write 3 for several round trips
+					fieldtest.Produce(t, s.core.Client(), brokertest.StreamOf("s"), 0, "k", fmt.Sprintf("%-*d", 600<<10, 0))
+				}
+				s.produceInTurn(3, 0)
+				first := open(s, time.Now().UTC())
+				s.produceInTurn(4, 0)
+				if got, err := first(); err != nil || got != "4" {
+					t.Errorf("first record: got %.8q and error %v, want 4", got, err)
+				}
+			})
+		})
+	}
+}
