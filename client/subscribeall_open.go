@@ -111,7 +111,11 @@ func (a *StreamSubscription) planStart(ctx context.Context) error {
 	if a.cfg.startsAtTime() && (len(a.plan.Rounds()) > 1 || a.plan.Layout().Placement().Spread()) {
 		return a.plan.LocateTime(a.cfg.Since, findTime, findOldest)
 	}
-	return a.plan.LocateLast(func(shard, n uint32) ([]shardplan.Match, uint64, error) { return a.findLast(ctx, shard, n) }, findTime, findOldest)
+	readLast := func(shard, n uint32, start wire.Start) ([]shardplan.Match, shardplan.Range, error) {
+		return a.readLast(ctx, shard, n, start)
+	}
+	compacted := a.described.Details != nil && a.described.Details.Compacted
+	return a.plan.LocateLast(shardplan.SearchLast(compacted, readLast), findTime, findOldest)
 }
 
 func (cfg *StreamConfig) startsAtTime() bool { return !cfg.Since.IsZero() && len(cfg.Positions) == 0 }
@@ -162,19 +166,12 @@ func (a *StreamSubscription) findOldest(ctx context.Context, shard uint32) (uint
 	return sub.StartOffset(), nil
 }
 
-// findLast reads a compacted shard from its beginning if the search yields fewer than n matches, because compaction can
-// have removed one before it was read.
-func (a *StreamSubscription) findLast(ctx context.Context, shard, n uint32) ([]shardplan.Match, uint64, error) {
-	matches, read, err := a.readMatches(ctx, shard, n, Last(n))
-	if d := a.described.Details; err == nil && d != nil && d.Compacted && len(matches) < int(n) && 0 < read.Start && read.Start < read.End {
-		matches, read, err = a.readMatches(ctx, shard, n, Earliest())
+// readLast implements shardplan.ReadLast.
+func (a *StreamSubscription) readLast(ctx context.Context, shard, n uint32, start wire.Start) (matches []shardplan.Match, read shardplan.Range, err error) {
+	cfg := a.probeConfig(shard, Last(n))
+	if start.Kind == wire.StartEarliest {
+		cfg.Start = Earliest()
 	}
-	return matches, read.End, err
-}
-
-// readMatches returns the last n stored matches from a start, and the range that it has read.
-func (a *StreamSubscription) readMatches(ctx context.Context, shard, n uint32, start Start) (matches []shardplan.Match, read shardplan.Range, err error) {
-	cfg := a.probeConfig(shard, start)
 	cfg.Metadata = true
 	sub, err := a.probe(ctx, cfg)
 	if err != nil {

@@ -41,6 +41,22 @@ func (r *Reader) Match(shard uint32, offset uint64, a *wire.Attributes) Match {
 // of the search. It must be safe for concurrent use.
 type FindLast func(shard, n uint32) (matches []Match, end uint64, err error)
 
+// ReadLast returns the last n matches from a start in ascending order, and the range that it has read. It must be safe for
+// concurrent use.
+type ReadLast func(shard, n uint32, start wire.Start) ([]Match, Range, error)
+
+// SearchLast implements FindLast with read. It reads a compacted shard again from its beginning if the search yields
+// fewer than n matches, because compaction can have removed one before it was read.
+func SearchLast(compacted bool, read ReadLast) FindLast {
+	return func(shard, n uint32) ([]Match, uint64, error) {
+		matches, part, err := read(shard, n, wire.StartAtLast(n))
+		if err == nil && compacted && len(matches) < int(n) && 0 < part.Start && part.Start < part.End {
+			matches, part, err = read(shard, n, earliest)
+		}
+		return matches, part.End, err
+	}
+}
+
 // LocateLast makes a request for the last records of one key count across the shards. Any other filter counts in each
 // shard, but omits a record if another shard may omit a later one of its key. Call it before Open.
 func (r *Reader) LocateLast(find FindLast, findTime FindTime, findOldest FindOldest) error {

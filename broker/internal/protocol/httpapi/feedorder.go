@@ -88,7 +88,7 @@ func (f *follower) expectHoles(subs []*subscription) {
 	if len(holes) == 0 {
 		return
 	}
-	d, _ := f.request.Describe(f.request.name, nil) // without a description, the shards' first offsets apply
+	d, _ := f.describe() // without a description, the shards' first offsets apply
 	for _, hole := range holes {
 		first := f.firstRecord(int(hole.Shard))
 		if from := max(hole.Start, shardplan.FirstRemoved(&d.Details, first.Offset)); first != earliest && from < hole.End {

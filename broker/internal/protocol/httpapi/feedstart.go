@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"felix.dev/felix/broker/internal/service"
@@ -43,6 +44,7 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 // start at the latest offset, which an event id cannot express, if the shard's first offset is needed to report a
 // recreation, or if the shard can have a selected key's older records. Any shard can if the shard count is unconfirmed.
 func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
+	f.describe = sync.OnceValues(func() (service.Description, *stream.Error) { return f.request.Describe(f.request.name, nil) })
 	st, shards, err := f.selectShards(countKnown)
 	if err != nil {
 		return nil, err
@@ -170,8 +172,10 @@ func (f *follower) planOpenings(st *stream.Stream, shards int, countKnown bool) 
 	} else {
 		f.readsPages.Store(true)
 		compacted := f.others.Last() > 0 && f.mergesKeys() && f.mayBeCompacted()
-		findLast := func(shard, n uint32) ([]shardplan.Match, uint64, error) { return f.findLast(r, shard, n, compacted) }
-		err = r.LocateLast(findLast, f.findTime, f.findOldest)
+		readLast := func(shard, n uint32, start wire.Start) ([]shardplan.Match, shardplan.Range, error) {
+			return f.readLast(r, shard, n, start, compacted)
+		}
+		err = r.LocateLast(shardplan.SearchLast(compacted, readLast), f.findTime, f.findOldest)
 	}
 	for i := range f.from {
 		f.from[i] = r.Position(uint32(i))
@@ -209,52 +213,46 @@ func (f *follower) findOldest(shard uint32) (uint64, error) {
 }
 
 func (f *follower) mayBeCompacted() bool {
-	d, e := f.request.Describe(f.request.name, nil)
+	d, e := f.describe()
 	return e != nil || d.Details.Compacted
 }
 
-// findLast implements shardplan.FindLast.
-func (f *follower) findLast(plan *shardplan.Reader, shard, n uint32, compacted bool) (matches []shardplan.Match, end uint64, err error) {
-	sub, err := f.subscribe(int(shard), wire.StartAtLast(n), false, startWait)
+// readLast implements shardplan.ReadLast.
+func (f *follower) readLast(plan *shardplan.Reader, shard, n uint32, start wire.Start, compacted bool) (matches []shardplan.Match, read shardplan.Range, err error) {
+	sub, err := f.subscribe(int(shard), start, false, startWait)
 	if err != nil {
-		return nil, 0, err
+		return nil, read, err
 	}
 	sub.Cancel()
 	l := plan.Layout()
 	if last := len(l.History) - 1; !l.Routed && last >= 0 && l.History[last].Sealed && sub.LagsBehind(l.History[last].Tail(shard)) {
 		if st, err := f.request.source.Stream(); err == nil && st.Standby {
-			return nil, 0, errStandbyBehindLayout
+			return nil, read, errStandbyBehindLayout
 		}
-		return nil, 0, errOutdatedLayout // the fed shard ends before its source
+		return nil, read, errOutdatedLayout // the fed shard ends before its source
 	}
-	start, end := sub.StartOffset(), sub.LiveOffset()
+	read = shardplan.Range{Shard: shard, Start: sub.StartOffset(), End: sub.LiveOffset()}
 	// In a compacted shard, the read can find more or fewer matches than the search did.
-	readFrom := func(next uint64) error {
-		for matches = nil; next < end && (compacted || len(matches) < int(n)); {
-			from := next
-			err := f.request.source.Read(f.out.ctx, shard, wire.StartAt(from), maxLimit, func(p *service.Page) {
-				for i := range p.Records {
-					r := &p.Records[i]
-					matches = append(matches, plan.Match(shard, r.Offset, &r.Attributes))
-				}
-				next = p.Next
-			})
-			if compacted {
-				matches = matches[max(len(matches)-int(n), 0):]
+	for next := read.Start; next < read.End && (compacted || len(matches) < int(n)); {
+		from := next
+		err := f.request.source.Read(f.out.ctx, shard, wire.StartAt(from), maxLimit, func(p *service.Page) {
+			for i := range p.Records {
+				r := &p.Records[i]
+				matches = append(matches, plan.Match(shard, r.Offset, &r.Attributes))
 			}
-			if removed, ok := errors.AsType[*stream.CursorError](err); ok {
-				next, err = removed.Available, nil
-			}
-			if err != nil || next <= from {
-				return nameShard(err, shard)
-			}
+			next = p.Next
+		})
+		if compacted {
+			matches = matches[max(len(matches)-int(n), 0):]
 		}
-		return nil
+		if removed, ok := errors.AsType[*stream.CursorError](err); ok {
+			next, err = removed.Available, nil
+		}
+		if err != nil || next <= from {
+			return matches, read, nameShard(err, shard)
+		}
 	}
-	if err = readFrom(start); err == nil && compacted && len(matches) < int(n) && 0 < start && start < end {
-		err = readFrom(0)
-	}
-	return matches, end, err
+	return matches, read, nil
 }
 
 // expectedStart returns the position from which the client expects the records of a shard whose subscription began at

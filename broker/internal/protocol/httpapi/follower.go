@@ -54,6 +54,9 @@ type follower struct {
 	unsynced    unsyncedShards      // the shards that delay the "synced" event
 	newest      *newestFilter       // nil unless the response discards a key's older records from other shards
 	tasks       sync.WaitGroup      // feeders and attempts to subscribe
+
+	// describe requests the stream's description at most once in each attempt to begin the response.
+	describe func() (service.Description, *stream.Error)
 }
 
 // subscription is a subscription to a shard of a stream or cache.
