@@ -76,12 +76,12 @@ func (c *Client) searchTime(ctx context.Context, s Stream, shard uint32, t time.
 	if err := s.validate(); err != nil {
 		return nil, err
 	}
-	return call[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: c.streamRef(s), Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0)), WithMark: true})
+	return call[*wire.OffsetValue](ctx, c, &wire.OffsetForTime{StreamRef: c.streamRef(s), Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0)), WithEnd: true})
 }
 
 // startAtTime returns the offset of the first record since t in the shard of live, or else the shard's end and false.
 // The caller subscribes to the latest records first, so that a record that is appended during the search is not skipped.
-// The leader's mark replaces the end of a copy that lags.
+// The leader's end replaces that of a copy that lags.
 func (c *Client) startAtTime(ctx context.Context, s Stream, live *Subscription, t time.Time) (offset uint64, found bool, err error) {
 	var m *wire.OffsetValue
 	err = c.lookUp(ctx, live.cfg.retriesForever(), func() (err error) {
@@ -92,7 +92,7 @@ func (c *Client) startAtTime(ctx context.Context, s Stream, live *Subscription, 
 	case err != nil:
 		return 0, false, err
 	case m.Offset == nil:
-		return max(live.StartOffset(), m.Mark), false, nil
+		return max(live.StartOffset(), m.End), false, nil
 	}
 	return *m.Offset, true, nil
 }

@@ -81,7 +81,7 @@ type OffsetForTime struct {
 	Shard     uint32 `json:"shard"`
 	AtMicros  uint64 `json:"at_micros"`
 	RequestID uint64 `json:"request_id"`
-	WithMark  bool   `json:"with_mark,omitempty"` // requests OffsetValue.Mark
+	WithEnd   bool   `json:"with_end,omitempty"` // requests OffsetValue.End
 }
 
 // MessageType returns "offset_for_time".
@@ -98,8 +98,9 @@ func (m *OffsetForTime) Target() Target {
 type OffsetValue struct {
 	Offset    *uint64 `json:"offset,omitempty"`
 	RequestID uint64  `json:"request_id"`
-	// Mark is a committed mark below which every record is older. It is 0 unless Offset is nil and the broker supports WithMark.
-	Mark uint64 `json:"mark,omitempty"`
+	// End is the offset after the last event at the time of the search. It is 0 unless Offset is nil and the broker
+	// supports WithEnd.
+	End uint64 `json:"end,omitempty"`
 }
 
 // MessageType returns "offset_value".

@@ -106,9 +106,9 @@ var _ = examples(
 	&StreamRead{StreamRef: ledger, From: 1, End: new(uint64(0)), MaxRecords: 2, MaxBytes: 3},
 	&StreamRecords{Records: []StreamRecord{{Payload: []byte{}, Publisher: "p", TimestampMicros: 1, Keyed: true, Key: []byte("k")}}, NextOffset: 1},
 	&OffsetForTime{StreamRef: ledger, AtMicros: bigID},
-	&OffsetForTime{StreamRef: ledger, WithMark: true},
+	&OffsetForTime{StreamRef: ledger, WithEnd: true},
 	&OffsetValue{Offset: new(uint64(0))},
-	&OffsetValue{Mark: bigID},
+	&OffsetValue{End: bigID},
 	&ShardBounds{StreamRef: ledger, Shard: 1},
 	&ShardBoundsView{Oldest: 1, End: 2, Mark: bigID},
 )

@@ -75,24 +75,24 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 
 func offsetForTime(ctx context.Context, c *Call, m *wire.OffsetForTime) (wire.Message, error) {
 	micros := int64(min(m.AtMicros, math.MaxInt64))
-	response := &wire.OffsetValue{RequestID: m.RequestID}
 	offset, found, err := c.Shard.OffsetForTime(ctx, micros)
+	var searched stream.Bounds
 	// A stale mark hides only the newest records, so a record that was found is the right one. If there is none, the client
 	// starts at an end that it may have received from a newer leader, and would skip the hidden records.
 	if err == nil && !found {
-		if err = c.Shard.ConfirmMark(ctx); err == nil {
-			response.Mark = c.Shard.Mark() // before the search, which must cover it
+		if err = c.Shard.ConfirmMark(ctx); err == nil && m.WithEnd {
+			searched, err = c.Shard.Bounds(ctx) // before the search, which must cover them
+		}
+		if err == nil {
 			offset, found, err = c.Shard.OffsetForTime(ctx, micros)
 		}
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
+	case found:
+		return &wire.OffsetValue{Offset: &offset, RequestID: m.RequestID}, nil
 	}
-	if found {
-		response.Offset = &offset
-	}
-	if found || !m.WithMark {
-		response.Mark = 0
-	}
-	return response, nil
+	// The mark can follow control records, which a relay or a standby lacks.
+	return &wire.OffsetValue{End: searched.End, RequestID: m.RequestID}, nil
 }

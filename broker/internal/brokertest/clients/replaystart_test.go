@@ -185,3 +185,24 @@ func TestReplaySinceATimeSkipsOlderRecordsThatARelayLacks(t *testing.T) {
 		})
 	}
 }
+
+// The standby has every event, but not the control record of the trim.
+func TestReplaySinceATimeStartsBeforeTrailingControlRecords(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		standby, source := newStandbySites(t)
+		source.produceInTurn(1, 0, 0)
+		standby.copyFrom(source, 0)
+		source.trimFirstShard(1)
+		sub, err := source.core.Client().SubscribeSince(brokertest.Bounded(t), brokertest.StreamOf("s"), time.Now(), client.SubscribeConfig{})
+		testkit.Must(t, err)
+		cfg := client.SubscribeConfig{Checkpoint: sub.Checkpoint()}
+		_ = sub.Close()
+
+		standby.forcePromotion()
+		standby.produceInTurn(3, 0)
+		if got, gaps, _ := standby.replayWithGaps(client.StreamConfig{SubscribeConfig: cfg}); got != "3" || gaps != 0 {
+			t.Errorf("resume at the promoted standby: got %q and %d gaps, want 3 and no gap", got, gaps)
+		}
+	})
+}

@@ -136,19 +136,19 @@ func parseSince(query url.Values) (time.Time, error) {
 
 // startAtTime returns the position of the first record that was appended at or after t, or else the shard's end and false.
 func (r *request) startAtTime(ctx context.Context, shard uint32, t time.Time) (wire.Start, bool, error) {
-	// An older leader reports no mark. Read the end first, so that a record that is appended during the search is not skipped.
+	// An older leader reports no end. Read this copy's first, so that a record that is appended during the search is not skipped.
 	sub, err := r.source.Subscribe(shard, wire.Start{}, nil)
 	if err != nil {
 		return earliest, false, err
 	}
 	defer sub.Cancel()
-	search := &wire.OffsetForTime{StreamRef: r.name.Ref(), Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0)), WithMark: true}
+	search := &wire.OffsetForTime{StreamRef: r.name.Ref(), Shard: shard, AtMicros: uint64(max(t.UnixMicro(), 0)), WithEnd: true}
 	found, err := call[*wire.OffsetValue](ctx, r, search, 0)
 	switch {
 	case err != nil:
 		return earliest, false, err
 	case found.Offset == nil:
-		return wire.StartAt(max(sub.StartOffset(), found.Mark)), false, nil
+		return wire.StartAt(max(sub.StartOffset(), found.End)), false, nil
 	}
 	return wire.StartAt(*found.Offset), true, nil
 }
