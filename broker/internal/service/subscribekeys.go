@@ -70,6 +70,9 @@ func (c *Conn) subscribeAt(at *Location, o stream.SubscribeOptions) (*stream.Sub
 	if n := o.Start.Last(); n > 0 {
 		return c.subscribeAtLast(at, o, int(n))
 	}
+	if _, fed := at.Place.(stream.LatestPreparer); fed && o.Start.Kind == wire.StartLatest && !o.LatestPerKey {
+		return c.subscribeAtFedEnd(at, o)
+	}
 	if err := c.prepareStart(at.Place, &o); err != nil {
 		return nil, err
 	}
@@ -79,6 +82,25 @@ func (c *Conn) subscribeAt(at *Location, o stream.SubscribeOptions) (*stream.Sub
 			return nil, err
 		}
 	}
+	return at.Shard.Subscribe(o)
+}
+
+// subscribeAtFedEnd subscribes to a fed shard's new records. If that shard lags behind a sealed tail, it starts at the
+// leader's end. A key's older record would otherwise arrive without the later ones in the key's next shard.
+func (c *Conn) subscribeAtFedEnd(at *Location, o stream.SubscribeOptions) (*stream.Subscription, error) {
+	if err := c.prepareStart(at.Place, &o); err != nil {
+		return nil, err
+	}
+	sub, err := at.Shard.Subscribe(o)
+	if err != nil || !sub.LagsBehind(o.SealedTail) {
+		return sub, err
+	}
+	sub.Close()
+	confirmed := stream.SubscribeOptions{LatestPerKey: true} // that option makes a fed shard confirm its end
+	if err := c.prepareStart(at.Place, &confirmed); err != nil {
+		return nil, err
+	}
+	o.Start.Offset, o.Live = confirmed.Start.Offset, confirmed.Live
 	return at.Shard.Subscribe(o)
 }
 

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -133,37 +134,44 @@ func TestLastNoticesAMatchThatIsCompactedAfterTheSearch(t *testing.T) {
 	}
 }
 
+// subscribersSince has functions that subscribe at a time, or else at the latest records, and return a function that reads
+// the first record.
+var subscribersSince = map[string]func(*httpSite, time.Time) func() (string, error){
+	"SubscribeSince": func(s *httpSite, since time.Time) func() (string, error) {
+		sub, err := s.at.Client().SubscribeSince(brokertest.Bounded(s.t), brokertest.StreamOf("s"), since, client.SubscribeConfig{})
+		testkit.Must(s.t, err)
+		return func() (string, error) {
+			defer func() { _ = sub.Close() }()
+			e, err := sub.Next(brokertest.Bounded(s.t))
+			return string(e.Payload), err
+		}
+	},
+	"SubscribeAll": func(s *httpSite, since time.Time) func() (string, error) {
+		sub := brokertest.SubscribeAll(s.t, s.at.Client(), client.StreamConfig{Since: since})
+		return func() (string, error) {
+			e, err := sub.Next(brokertest.Bounded(s.t))
+			return string(e.Payload), err
+		}
+	},
+	"HTTP": func(s *httpSite, since time.Time) func() (string, error) {
+		query := "from=latest"
+		if !since.IsZero() {
+			query = "since=" + since.Format(time.RFC3339Nano)
+		}
+		feed := s.openFeed(query)
+		_, err := feed.Next()
+		testkit.Must(s.t, err)
+		return func() (string, error) {
+			e, err := feed.Next()
+			return e.Data, err
+		}
+	},
+}
+
 // The write 3 is older than the time, and is still in flight to the relay when the replay starts.
 func TestReplaySinceATimeSkipsOlderRecordsThatARelayLacks(t *testing.T) {
 	t.Parallel()
-	// Each function starts a replay, and returns a function that reads its first record.
-	for name, open := range map[string]func(*httpSite, time.Time) func() (string, error){
-		"SubscribeSince": func(s *httpSite, since time.Time) func() (string, error) {
-			sub, err := s.at.Client().SubscribeSince(brokertest.Bounded(s.t), brokertest.StreamOf("s"), since, client.SubscribeConfig{})
-			testkit.Must(s.t, err)
-			return func() (string, error) {
-				defer func() { _ = sub.Close() }()
-				e, err := sub.Next(brokertest.Bounded(s.t))
-				return string(e.Payload), err
-			}
-		},
-		"SubscribeAll": func(s *httpSite, since time.Time) func() (string, error) {
-			sub := brokertest.SubscribeAll(s.t, s.at.Client(), client.StreamConfig{Since: since})
-			return func() (string, error) {
-				e, err := sub.Next(brokertest.Bounded(s.t))
-				return string(e.Payload), err
-			}
-		},
-		"HTTP": func(s *httpSite, since time.Time) func() (string, error) {
-			feed := s.openFeed("since=" + since.Format(time.RFC3339Nano))
-			_, err := feed.Next()
-			testkit.Must(s.t, err)
-			return func() (string, error) {
-				e, err := feed.Next()
-				return e.Data, err
-			}
-		},
-	} {
+	for name, open := range subscribersSince {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
 				s := newHTTPSite(t, brokertest.WithHTTP)
@@ -205,4 +213,41 @@ func TestReplaySinceATimeStartsBeforeTrailingControlRecords(t *testing.T) {
 			t.Errorf("resume at the promoted standby: got %q and %d gaps, want 3 and no gap", got, gaps)
 		}
 	})
+}
+
+// The relay knows of the added shard before it has the write 1. A subscriber that received that write would miss the
+// write 2, which is below the end of the key's new shard.
+func TestLatestStartsAfterASealThatARelayHasNotReached(t *testing.T) {
+	t.Parallel()
+	for name, open := range subscribersSince {
+		if name == "SubscribeSince" { // it reads one shard
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				c := simcluster.Start(t, 3, brokertest.WithHTTP)
+				s, key := &httpSite{t: t, c: c, core: c.Members()[0]}, keyVisiting(map[uint32]uint32{2: 1})
+				s.create("Durable", 1)
+				owner := c.Node(s.streamInfo().Shards[0].Owner)
+				others := slices.DeleteFunc(c.Members(), func(n *simcluster.Node) bool { return n == owner })
+				s.at = c.AddRelay("relay", others, brokertest.WithHTTP).Start()
+				s.postNumbers(key, 0, 1, 0)
+				s.openFeed("from=earliest").expect(t, 0, 1)
+
+				c.Net.Delay(owner.Name, "relay", time.Second, 0)
+				s.postNumbers(key, 1, 2, 0)
+				s.growTo(2)
+				s.postNumbers(key, 2, 3, 0)
+				testkit.Eventually(t, "the relay has the added shard", func() bool {
+					d, err := s.at.Client().Describe(t.Context(), brokertest.StreamOf("s"), nil)
+					return err == nil && d.Count == 2
+				})
+				first := open(s, time.Time{})
+				s.postNumbers(key, 3, 4, 0)
+				if got, err := first(); err != nil || got != "3" {
+					t.Errorf("first record: got %q and error %v, want 3", got, err)
+				}
+			})
+		})
+	}
 }
