@@ -47,6 +47,7 @@ type Backend struct {
 type group struct {
 	*replica.Group
 
+	started     atomic.Bool               // Start has returned, so the Raft methods can be called
 	resynced    atomic.Bool               // the group's streams have been requeued since the last leadership change
 	lastTimeout atomic.Pointer[time.Time] // when a proposal last timed out
 }
@@ -119,6 +120,7 @@ func (b *Backend) groupChanged(g *group) {
 func (b *Backend) Started(id uint32, q *quorum.Group) {
 	if g := b.groups[id].Load(); g != nil {
 		g.Start(q)
+		g.started.Store(true)
 	}
 	b.cfg.Routes.Notify()
 }

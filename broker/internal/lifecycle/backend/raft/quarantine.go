@@ -13,10 +13,10 @@ import (
 	"felix.dev/felix/internal/format/inventory"
 )
 
-// Replica returns the local replica of a group, or nil.
+// Replica returns the local replica of a group, or nil if there is none or it is still opening.
 func (b *Backend) Replica(id uint32) *replica.Group {
 	if id <= uint32(len(b.groups)-1) {
-		if g := b.groups[id].Load(); g != nil {
+		if g := b.groups[id].Load(); g != nil && g.started.Load() {
 			return g.Group
 		}
 	}
