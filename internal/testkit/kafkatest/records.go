@@ -85,6 +85,9 @@ func (c *Client) Fetch(ctx context.Context, p Partition, offset int64, wait time
 	if err != nil {
 		return nil, 0, err
 	}
+	if response.PreferredReadReplica >= 0 { // this broker returns no records to the rack, so the next request dials again
+		c.Close()
+	}
 	parsed, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset}, response, Decompressor{}, nil)
 	for _, r := range parsed.Records {
 		records = append(records, Record{Offset: r.Offset, Key: r.Key, Value: r.Value, TimeMillis: r.Timestamp.UnixMilli()})
