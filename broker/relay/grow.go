@@ -30,7 +30,7 @@ func (s *Stream) openShards(c *client.Client, count uint32) error {
 	existing := s.shards()
 	var added []*shard
 	for i := uint32(len(existing)); i < count; i++ {
-		sh := &shard{stream: s, index: i, openedAt: time.Now(), endConfirmations: sharedcall.New()}
+		sh := &shard{stream: s, index: i, openedAt: time.Now(), endConfirmations: sharedcall.New(), endRequests: sharedcall.New()}
 		var err error
 		if sh.forwarder, err = c.NewForwarder(upstreamName(s.Name)); err == nil {
 			sh.forwarder.OnShardsChanged(s.handleShardsChanged)

@@ -44,12 +44,25 @@ func (sh *shard) PrepareLatest(ctx context.Context, start wire.Start, keys wire.
 	return at, nil
 }
 
-// confirmEnd makes knownMark include the last event that the shard's leader has committed. One feature covers the request
-// and null values, so it also fails if any upstream would deliver a tombstone as an empty value.
+// LeaderEnd returns an offset that follows the last event that the shard's leader has committed.
+func (sh *shard) LeaderEnd(ctx context.Context) (uint64, error) {
+	if err := sh.endRequests.Do(ctx, sh.requestEnd); err != nil {
+		return 0, sh.stream.relay.clientError(err)
+	}
+	return sh.knownMark(), nil
+}
+
+// confirmEnd is like requestEnd, for a reader of current values. One feature covers the request and null values, so it
+// also fails if any upstream would deliver a tombstone as an empty value.
 func (sh *shard) confirmEnd(ctx context.Context) error {
 	if err := sh.checkServesValues(ctx); err != nil {
 		return err
 	}
+	return sh.requestEnd(ctx)
+}
+
+// requestEnd makes knownMark include the last event that the shard's leader has committed.
+func (sh *shard) requestEnd(ctx context.Context) error {
 	response, err := sh.stream.relay.Forward(ctx, &wire.ShardBounds{StreamRef: sh.stream.Name.Ref(), Shard: sh.index}, nil)
 	if view, ok := response.(*wire.ShardBoundsView); ok {
 		if b := sh.observeBounds(view); b.End > b.Oldest {

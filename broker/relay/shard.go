@@ -22,6 +22,7 @@ type shard struct {
 	forwarder *client.Forwarder
 
 	endConfirmations *sharedcall.Group // shares the calls of confirmEnd
+	endRequests      *sharedcall.Group // shares the calls of LeaderEnd
 
 	openedAt        time.Time
 	lastUsed        atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after openedAt

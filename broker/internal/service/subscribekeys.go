@@ -70,8 +70,8 @@ func (c *Conn) subscribeAt(at *Location, o stream.SubscribeOptions) (*stream.Sub
 	if n := o.Start.Last(); n > 0 {
 		return c.subscribeAtLast(at, o, int(n))
 	}
-	if _, fed := at.Place.(stream.LatestPreparer); fed && o.Start.Kind == wire.StartLatest && !o.LatestPerKey {
-		return c.subscribeAtFedEnd(at, o)
+	if source, ok := at.Place.(feedSource); ok && o.Start.Kind == wire.StartLatest && !o.LatestPerKey {
+		return c.subscribeAtFedEnd(at, source, o)
 	}
 	if err := c.prepareStart(at.Place, &o); err != nil {
 		return nil, err
@@ -85,9 +85,14 @@ func (c *Conn) subscribeAt(at *Location, o stream.SubscribeOptions) (*stream.Sub
 	return at.Shard.Subscribe(o)
 }
 
+// feedSource is the stream.Place of a relay's or proxy's shard.
+type feedSource interface {
+	LeaderEnd(ctx context.Context) (uint64, error)
+}
+
 // subscribeAtFedEnd subscribes to a fed shard's new records. If that shard lags behind a sealed tail, it starts at the
 // leader's end. A key's older record would otherwise arrive without the later ones in the key's next shard.
-func (c *Conn) subscribeAtFedEnd(at *Location, o stream.SubscribeOptions) (*stream.Subscription, error) {
+func (c *Conn) subscribeAtFedEnd(at *Location, source feedSource, o stream.SubscribeOptions) (*stream.Subscription, error) {
 	if err := c.prepareStart(at.Place, &o); err != nil {
 		return nil, err
 	}
@@ -96,11 +101,12 @@ func (c *Conn) subscribeAtFedEnd(at *Location, o stream.SubscribeOptions) (*stre
 		return sub, err
 	}
 	sub.Close()
-	confirmed := stream.SubscribeOptions{LatestPerKey: true} // that option makes a fed shard confirm its end
-	if err := c.prepareStart(at.Place, &confirmed); err != nil {
+	ctx, cancel := context.WithTimeout(c.ctx, c.svc.PrepareWait)
+	defer cancel()
+	if o.Live, err = source.LeaderEnd(ctx); err != nil {
 		return nil, err
 	}
-	o.Start.Offset, o.Live = confirmed.Start.Offset, confirmed.Live
+	o.Start.Offset = o.Live
 	return at.Shard.Subscribe(o)
 }
 

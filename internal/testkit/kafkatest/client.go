@@ -19,7 +19,7 @@ type Client struct {
 	Dial func(context.Context) (net.Conn, error)
 	// User and Token are sent with SASL PLAIN.
 	User, Token string
-	// Rack is sent with fetches. The client does not follow a preferred read replica.
+	// Rack is sent with fetches. Fetch does not follow a preferred read replica, but closes the connection.
 	Rack string
 
 	conn net.Conn

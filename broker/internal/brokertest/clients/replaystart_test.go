@@ -251,3 +251,21 @@ func TestLatestStartsAfterASealThatARelayHasNotReached(t *testing.T) {
 		})
 	}
 }
+
+// The relay lags behind the seal, as does the standby itself, which rejects only reads of current values.
+func TestLatestOpensAtTheRelayOfAnIncompleteStandby(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newHTTPSite(t, brokertest.WithHTTP)
+		source := s.addSource("Durable")
+		source.produceInTurn(1, 0)
+		source.growTo(2)
+		s.refillFrom(source, false)
+		s.at = s.c.AddRelay("relay", []*simcluster.Node{s.core}, brokertest.WithHTTP).Start()
+		first := subscribersSince["HTTP"](s, time.Time{})
+		s.copyFrom(source, 0)
+		if got, err := first(); err != nil || got != "1" {
+			t.Errorf("first record: got %q and error %v, want 1", got, err)
+		}
+	})
+}
