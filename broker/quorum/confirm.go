@@ -113,7 +113,7 @@ func (g *Group) requestTerm(addr raft.ServerAddress, term uint64, votes chan<- b
 	return g.n.spawn(func() {
 		l.termRequests.Add(1)
 		defer l.termRequests.Add(-1)
-		f, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameHeartbeats, 0, codec.AppendUvarints(nil, uint64(g.id), term))
+		f, err := l.senders[connControl].roundTrip(g.closing, g.n.cfg.Timings.heartbeatRPCTimeout(), frameHeartbeats, 0, codec.AppendUvarints(nil, uint64(g.id), term))
 		d := codec.Decoder{Rest: f.body}
 		_, _, current, _, flags := d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()
 		votes <- err == nil && !d.Failed && current == term && flags&flagSuccess != 0

@@ -127,7 +127,7 @@ func (b *heartbeatBatcher) flush(now time.Time) bool {
 	if body == nil {
 		return false
 	}
-	_, err := b.link.senders[connControl].start(b.link.node.cfg.Timings.heartbeatRPCTimeout(), frameHeartbeats, 0,
+	_, err := b.link.senders[connControl].start(b.link.node.ctx.Done(), b.link.node.cfg.Timings.heartbeatRPCTimeout(), frameHeartbeats, 0,
 		&call{done: func(f frame, err error) {
 			if err == nil {
 				b.link.observeHeartbeat(&b.link.lastResponseAt, time.Now())

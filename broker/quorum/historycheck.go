@@ -36,7 +36,7 @@ func (t *transport) presentHistory(l *link, term uint64) error {
 	if !t.leads(term) { // after a loss of leadership, the history may include a later leader's entries
 		return ErrNotLeader
 	}
-	f, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameHistory, g.id, codec.AppendUvarints(nil, term), history)
+	f, err := l.senders[connControl].roundTrip(g.closing, g.n.cfg.Timings.heartbeatRPCTimeout(), frameHistory, g.id, codec.AppendUvarints(nil, term), history)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (t *transport) confirmDivergence(l *link, term, session, commit uint64) err
 		return ErrNotLeader
 	}
 	t.progress.update(raft.ServerID(l.name), term, func(f *follower) { f.diverged = f.diverged || f.sessionID == session })
-	_, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameDiverged, g.id, codec.AppendUvarints(nil, session, commit), history)
+	_, err := l.senders[connControl].roundTrip(g.closing, g.n.cfg.Timings.heartbeatRPCTimeout(), frameDiverged, g.id, codec.AppendUvarints(nil, session, commit), history)
 	return err
 }
 
@@ -128,7 +128,7 @@ func (g *Group) recheckFollowers() {
 
 // withHistory adds this candidate's history to a vote request if the voter supports history checks.
 func (t *transport) withHistory(l *link, request []byte) ([]byte, error) {
-	c, err := l.senders[connControl].connection(2 * t.g.n.cfg.Timings.Election)
+	c, err := l.senders[connControl].connection(t.g.closing, 2*t.g.n.cfg.Timings.Election)
 	if err != nil || !c.checksHistory {
 		return request, err
 	}

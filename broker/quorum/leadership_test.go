@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -193,4 +194,36 @@ func BenchmarkFailover(b *testing.B) {
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)/2].Milliseconds()), "ms-median")
 	b.ReportMetric(float64(took[len(took)-1].Milliseconds()), "ms-max")
+}
+
+// Close interrupts the dials and requests of a leader or candidate, whose timeouts can exceed a shutdown's time limit.
+func TestCloseDoesNotWaitForUnreachablePeers(t *testing.T) {
+	t.Parallel()
+	for _, reset := range []bool{false, true} {
+		for _, outage := range []time.Duration{300 * time.Millisecond, 1500 * time.Millisecond, 3 * time.Second} {
+			t.Run(fmt.Sprintf("reset=%t,outage=%v", reset, outage), func(t *testing.T) {
+				testkit.Simulate(t, func(t *testing.T) {
+					c := newCluster(t, 3, nil)
+					leader := c.put("before")
+					c.settled()
+					for _, h := range c.others(leader) {
+						if reset { // requests then wait for a dial instead of a response
+							c.nw.Reset(leader.name, h.name)
+						}
+					}
+					c.nw.Isolate(leader.name)
+					time.Sleep(outage)
+
+					ended, cancel := context.WithCancel(t.Context())
+					cancel()
+					began := time.Now()
+					_ = leader.group.Close(ended) // starts the shutdown without time for a transfer
+					testkit.Must(t, leader.group.Close(t.Context()))
+					if got, want := time.Since(began), 50*time.Millisecond; got > want {
+						t.Errorf("simulated time of Close: got %v, want at most %v", got, want)
+					}
+				})
+			})
+		}
+	}
 }

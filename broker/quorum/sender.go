@@ -62,7 +62,8 @@ type call struct {
 }
 
 // connection returns the sender's connection. If there is none, it dials and waits up to timeout plus the grace period.
-func (l *peerSender) connection(timeout time.Duration) (*frameConn, error) {
+// It returns ErrClosed if closing is closed first. The dial then continues, because other groups share the connection.
+func (l *peerSender) connection(closing <-chan struct{}, timeout time.Duration) (*frameConn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn == nil && l.dialing == nil {
@@ -81,9 +82,12 @@ func (l *peerSender) connection(timeout time.Duration) (*frameConn, error) {
 	attempt := l.dialing
 	l.mu.Unlock()
 	timer := time.NewTimer(timeout + l.link.grace())
+	waitErr := errTimeout
 	select {
 	case <-attempt:
 	case <-timer.C:
+	case <-closing:
+		waitErr = ErrClosed
 	}
 	timer.Stop()
 	l.mu.Lock()
@@ -91,7 +95,7 @@ func (l *peerSender) connection(timeout time.Duration) (*frameConn, error) {
 	case l.conn != nil:
 		return l.conn, nil
 	case l.dialing == attempt:
-		return nil, errTimeout
+		return nil, waitErr
 	case l.err != nil:
 		return nil, l.err
 	}
@@ -203,8 +207,8 @@ func (l *peerSender) dropSilent(since time.Time) {
 
 // start sends a request, waiting up to timeout for a connection. If start succeeds, k.done is called, even after a
 // failed write, unless the returned cancel is called first.
-func (l *peerSender) start(timeout time.Duration, kind frameKind, group uint32, k *call, parts ...[]byte) (cancel func(), err error) {
-	c, err := l.connection(timeout)
+func (l *peerSender) start(closing <-chan struct{}, timeout time.Duration, kind frameKind, group uint32, k *call, parts ...[]byte) (cancel func(), err error) {
+	c, err := l.connection(closing, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -233,13 +237,14 @@ func (l *peerSender) start(timeout time.Duration, kind frameKind, group uint32, 
 	}, nil
 }
 
-func (l *peerSender) roundTrip(timeout time.Duration, kind frameKind, group uint32, parts ...[]byte) (frame, error) {
+// roundTrip sends a request and waits for its response. It returns ErrClosed if closing is closed first.
+func (l *peerSender) roundTrip(closing <-chan struct{}, timeout time.Duration, kind frameKind, group uint32, parts ...[]byte) (frame, error) {
 	type answer struct {
 		f   frame
 		err error
 	}
 	responses := make(chan answer, 1)
-	cancel, err := l.start(timeout, kind, group, &call{done: func(f frame, err error) { responses <- answer{f, err} }}, parts...)
+	cancel, err := l.start(closing, timeout, kind, group, &call{done: func(f frame, err error) { responses <- answer{f, err} }}, parts...)
 	if err != nil {
 		return frame{}, err
 	}
@@ -248,6 +253,9 @@ func (l *peerSender) roundTrip(timeout time.Duration, kind frameKind, group uint
 	select {
 	case a := <-responses:
 		return a.f, a.err
+	case <-closing:
+		cancel()
+		return frame{}, ErrClosed
 	case <-timer.C:
 		cancel()
 		l.dropIfUnresponsive()

@@ -22,7 +22,7 @@ func TestWrongInstance(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "not instance before") {
 			t.Errorf("dialed an instance that is gone: %v", err)
 		}
-		if _, err := a.node.linkTo(was).senders[connData].roundTrip(time.Second, frameAppend, 1, nil); err == nil {
+		if _, err := a.node.linkTo(was).senders[connData].roundTrip(nil, time.Second, frameAppend, 1, nil); err == nil {
 			t.Error("asked an instance that is gone")
 		}
 	})
@@ -35,7 +35,7 @@ func TestUnknownGroup(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		l := c.hosts[0].node.linkTo(c.hosts[1].self())
 		for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
-			if _, err := l.senders[connData].roundTrip(waitTimeout, kind, 77, []byte("anything")); err == nil || errors.Is(err, errTimeout) {
+			if _, err := l.senders[connData].roundTrip(nil, waitTimeout, kind, 77, []byte("anything")); err == nil || errors.Is(err, errTimeout) {
 				t.Errorf("request %c: %v", kind, err)
 			}
 		}
@@ -44,7 +44,7 @@ func TestUnknownGroup(t *testing.T) {
 		}
 		// A malformed request is rejected too, and the connection stays open.
 		for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
-			if _, err := l.senders[connControl].roundTrip(waitTimeout, kind, 1, []byte{0xff}); err == nil || errors.Is(err, errTimeout) {
+			if _, err := l.senders[connControl].roundTrip(nil, waitTimeout, kind, 1, []byte{0xff}); err == nil || errors.Is(err, errTimeout) {
 				t.Errorf("malformed request %c: %v", kind, err)
 			}
 		}
@@ -80,7 +80,7 @@ func TestHeartbeatsShareFrames(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		l := c.hosts[0].node.linkTo(c.hosts[1].self())
 		sender := &l.senders[connControl]
-		if _, err := sender.roundTrip(waitTimeout, frameVote, 77); err == nil { // connects
+		if _, err := sender.roundTrip(nil, waitTimeout, frameVote, 77); err == nil { // connects
 			t.Fatal("a group that is not there answered")
 		}
 		sender.mu.Lock()

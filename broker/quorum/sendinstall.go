@@ -43,7 +43,7 @@ func (t *transport) sendInstall(l *link, id raft.ServerID, args *raft.InstallSna
 	done := make(chan error, 1)
 	alive := make(chan struct{}, 1)
 	var response raft.InstallSnapshotResponse
-	cancel, err := l.senders[connData].start(t.g.n.cfg.Timings.Heartbeat, frameInstall, t.g.id, &call{
+	cancel, err := l.senders[connData].start(t.g.closing, t.g.n.cfg.Timings.Heartbeat, frameInstall, t.g.id, &call{
 		done: func(f frame, err error) {
 			if err == nil {
 				response.Term, response.Success, err = decodeInstallResponse(f.body)

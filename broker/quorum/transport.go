@@ -185,7 +185,7 @@ func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntr
 	result := make(chan appendResult, 1)
 	match, term := args.PrevLogEntry+uint64(len(args.Entries)), args.Term
 	t.progress.recordSentCommit(id, term, args.LeaderCommitIndex)
-	cancel, err := l.senders[connData].start(t.g.n.cfg.Timings.Heartbeat, frameAppend, t.g.id, &call{done: func(f frame, err error) {
+	cancel, err := l.senders[connData].start(t.g.closing, t.g.n.cfg.Timings.Heartbeat, frameAppend, t.g.id, &call{done: func(f frame, err error) {
 		var response raft.AppendEntriesResponse
 		if err == nil {
 			err = decodeAppendResponse(f.body, l.name, &response)
@@ -264,7 +264,7 @@ func (t *transport) TimeoutNow(_ raft.ServerID, addr raft.ServerAddress, _ *raft
 	if err != nil {
 		return err
 	}
-	_, err = l.senders[connControl].roundTrip(2*t.g.n.cfg.Timings.Election, frameTimeoutNow, t.g.id)
+	_, err = l.senders[connControl].roundTrip(t.g.closing, 2*t.g.n.cfg.Timings.Election, frameTimeoutNow, t.g.id)
 	if err == nil {
 		resp.RPCHeader = rpcHeader(l.name)
 	}

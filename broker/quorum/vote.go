@@ -144,7 +144,7 @@ func (t *transport) sendVoteRequest(kind frameKind, addr raft.ServerAddress, req
 	if request, err = t.withHistory(l, request); err != nil {
 		return ballot{}, err
 	}
-	f, err := l.senders[connControl].roundTrip(2*t.g.n.cfg.Timings.Election, kind, t.g.id, request)
+	f, err := l.senders[connControl].roundTrip(t.g.closing, 2*t.g.n.cfg.Timings.Election, kind, t.g.id, request)
 	if err != nil {
 		return ballot{}, err
 	}
