@@ -214,16 +214,38 @@ func TestCloseDoesNotWaitForUnreachablePeers(t *testing.T) {
 					c.nw.Isolate(leader.name)
 					time.Sleep(outage)
 
-					ended, cancel := context.WithCancel(t.Context())
-					cancel()
-					began := time.Now()
-					_ = leader.group.Close(ended) // starts the shutdown without time for a transfer
-					testkit.Must(t, leader.group.Close(t.Context()))
-					if got, want := time.Since(began), 50*time.Millisecond; got > want {
-						t.Errorf("simulated time of Close: got %v, want at most %v", got, want)
-					}
+					expectCloseWithin(t, leader.group, 50*time.Millisecond)
 				})
 			})
 		}
+	}
+}
+
+// Close ends a write to a follower that has stopped reading, whose deadline grows with the size of the request.
+func TestCloseDoesNotWaitForBlockedWrite(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.put("before")
+		c.settled()
+		c.nw.SetTCPWindow(64 << 10)
+		c.nw.Isolate(leader.name)
+		leader.group.Propose(make([]byte, 1<<20))
+		time.Sleep(20 * time.Millisecond)
+
+		expectCloseWithin(t, leader.group, blockedWriteAfter)
+	})
+}
+
+// expectCloseWithin closes g without time for a leadership transfer, and checks the simulated time that it takes.
+func expectCloseWithin(t *testing.T, g *Group, want time.Duration) {
+	t.Helper()
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	began := time.Now()
+	_ = g.Close(ended) // only starts the shutdown
+	testkit.Must(t, g.Close(t.Context()))
+	if got := time.Since(began); got > want {
+		t.Errorf("simulated time of Close: got %v, want at most %v", got, want)
 	}
 }

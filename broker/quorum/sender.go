@@ -23,6 +23,8 @@ const (
 	minRedialDelay = 100 * time.Millisecond
 	maxRedialDelay = time.Second
 	dialTimeout    = 2 * time.Second
+	// blockedWriteAfter is how long a request's write may block before the closing of its group ends the connection.
+	blockedWriteAfter = time.Second
 )
 
 var (
@@ -225,7 +227,9 @@ func (l *peerSender) start(closing <-chan struct{}, timeout time.Duration, kind 
 	if dropped {
 		err = errConnection
 	} else {
+		stop := closeIfBlocked(c, closing)
 		err = c.write(kind, group, id, parts...)
+		stop()
 	}
 	if err != nil {
 		l.dropConn(c, fmt.Errorf("%w: %w", errConnection, err))
@@ -235,6 +239,23 @@ func (l *peerSender) start(closing <-chan struct{}, timeout time.Duration, kind 
 		delete(l.calls, id)
 		l.mu.Unlock()
 	}, nil
+}
+
+// closeIfBlocked closes c once blockedWriteAfter has passed and closing is closed, unless stop is called first. A
+// partly written frame cannot be withdrawn, so only that ends a blocked write. The other groups resend their requests.
+func closeIfBlocked(c *frameConn, closing <-chan struct{}) (stop func()) {
+	written := make(chan struct{})
+	timer := time.AfterFunc(blockedWriteAfter, func() {
+		select {
+		case <-closing:
+			c.close()
+		case <-written:
+		}
+	})
+	return func() {
+		timer.Stop()
+		close(written)
+	}
 }
 
 // roundTrip sends a request and waits for its response. It returns ErrClosed if closing is closed first.
