@@ -28,6 +28,12 @@ func TestRestartedBrokerReportsOutOfSync(t *testing.T) {
 		}
 		w.net.Isolate("c")
 		w.waitUntil("it notices that it is cut off", func() error {
+			// A leadership transfer also makes Lacks return a reason, before any time has passed.
+			for node, last := range all[2].cluster.peers.lastReports() {
+				if last.failure == "" {
+					return errAt(all[2], "status exchange with %s: got no failure, want one", node)
+				}
+			}
 			if upToDate(all[2])() == nil {
 				return errors.New("it lacks nothing")
 			}
