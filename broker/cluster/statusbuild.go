@@ -38,6 +38,7 @@ func statusOf(st *catalog.State, lastReports map[string]lastReport, leader func(
 	}
 	for i := range s.Brokers {
 		assessBroker(&s.Brokers[i], s.Groups)
+		s.Brokers[i].countAssignments(st)
 	}
 	s.countShards(st, lastReports)
 	s.Diverged = divergedReplicas(s.Brokers, lastReports)
@@ -171,6 +172,19 @@ func assessBroker(b *BrokerStatus, groups []GroupStatus) {
 		b.CanStop = false
 		b.Because = append(b.Because, "stopping it would leave no majority in "+groupsText(minority))
 	}
+}
+
+// countAssignments raises a draining broker's replica count to the number of groups that block its removal. The
+// leaders' reports omit a replica that is assigned but not yet added, or whose removal the catalog has yet to record.
+func (b *BrokerStatus) countAssignments(st *catalog.State) {
+	if !b.Draining {
+		return
+	}
+	assigned := len(st.Holdings(b.NodeID).Groups)
+	if b.Holds.Voter {
+		assigned-- // the metadata group
+	}
+	b.Holds.Replicas = max(b.Holds.Replicas, assigned)
 }
 
 func groupsText(ids []uint32) string {

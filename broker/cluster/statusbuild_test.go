@@ -197,3 +197,31 @@ func TestMinorityIsDescribed(t *testing.T) {
 		t.Errorf("with another c: got %q", got)
 	}
 }
+
+// A drain ends when the status shows an empty broker, so the catalog must then accept the broker's removal.
+func TestDrainingBrokerIsEmptyOnlyIfItCanBeRemoved(t *testing.T) {
+	staying := []catalog.Member{{Node: "a", Instance: "1", Voter: true}, {Node: "b", Instance: "1", Voter: true}}
+	var steps []catalog.Command
+	for id := range uint32(2) {
+		steps = append(steps, catalog.SetTargets{Targets: []catalog.GroupTarget{{ID: id, Nodes: []string{"a", "b"}}}},
+			catalog.ReportGroup{ID: id, Term: 2, Leader: "a", Members: staying})
+	}
+	for applied := range 1 << len(steps) {
+		s := newStatusFixture(t)
+		s.do(t, catalog.SetDraining{Node: "c", Draining: true})
+		for id := range 2 { // the leader has already removed the replicas
+			g := &s.lastReports["a"].report.Groups[id]
+			g.Members = g.Members[:2]
+		}
+		for i, step := range steps {
+			if applied&(1<<i) != 0 {
+				s.do(t, step)
+			}
+		}
+		holds := s.status().Brokers[2].Holds
+		_, removal := s.st.Apply(s.index+1, catalog.RemoveBroker{Node: "c"}, noon)
+		if got, want := holds == (Holdings{}), removal.Err == nil; got != want {
+			t.Errorf("status after steps %04b: got %+v, want empty = %t, because the removal returns %v", applied, holds, want, removal.Err)
+		}
+	}
+}
