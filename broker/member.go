@@ -240,7 +240,7 @@ func (m *member) start(ctx context.Context) error {
 		b.log.Warn("failed to remove data of a deleted stream; retrying at the next start", slog.Any("error", err))
 	}
 	if err := b.streams.Start(ctx); err != nil {
-		return err
+		return errors.Join(m.cluster.Err(), err)
 	}
 	m.shardsOpen.Store(true)
 	m.cluster.MeasureSoon()
@@ -259,50 +259,22 @@ func (m *member) start(ctx context.Context) error {
 
 // watchCluster notifies routing of each leader change, and fails the broker if the cluster stops with an error.
 func (m *member) watchCluster(ctx context.Context) {
-	leadersChanged, draining := m.cluster.LeadersChanged(), false
+	leadersChanged := m.cluster.LeadersChanged()
 	m.b.env.Routes.Notify()
 	for {
-		catalogChanged := m.cluster.Changed()
-		draining = m.isDraining(draining)
 		select {
 		case <-leadersChanged:
 			leadersChanged = m.cluster.LeadersChanged()
 			m.b.env.Routes.Notify()
-		case <-catalogChanged:
 		case <-m.cluster.Done():
 			if err := m.cluster.Err(); err != nil {
-				m.b.fail(m.markDecommissioned(err, m.isDraining(draining)))
+				m.b.fail(err)
 			}
 			return
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-// decommissionedError is the error of a running broker that was drained and then removed.
-type decommissionedError struct{ error }
-
-func (e decommissionedError) Unwrap() error { return e.error }
-
-// Decommissioned tells `felix serve` that the broker has stopped as requested.
-func (decommissionedError) Decommissioned() {}
-
-// isDraining reports whether the catalog lists this instance as draining. After the broker's removal it returns last.
-func (m *member) isDraining(last bool) bool {
-	if b, listed := m.cluster.State().Broker(m.self.Node); listed {
-		return b.Instance == m.self.Instance && b.Draining
-	}
-	return last
-}
-
-// markDecommissioned wraps err if it reports a removal after a drain. Any other removed broker has failed. So has one
-// with cluster.rejoin, which its supervisor must restart.
-func (m *member) markDecommissioned(err error, draining bool) error {
-	if !draining || !errors.Is(err, cluster.ErrRemoved) || m.b.cfg.Cluster.Rejoin {
-		return err
-	}
-	return decommissionedError{err}
 }
 
 // measure implements cluster.Config.Measure.

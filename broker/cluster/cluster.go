@@ -22,6 +22,8 @@ type Cluster struct {
 	machine  *stateMachine
 	meta     atomic.Pointer[quorum.Group] // the metadata group; nil until it is open
 	caughtUp atomic.Bool                  // set once Start has caught up with the cluster's catalog
+	admitted atomic.Bool                  // set once this start of the broker has registered or bootstrapped
+	draining atomic.Bool                  // whether this instance was draining when the catalog last listed it
 
 	catalogNotifier notify.Signal // signals a catalog change
 	leaderNotifier  notify.Signal // signals that a group's known leader may have changed
@@ -180,7 +182,13 @@ func (c *Cluster) Err() error {
 
 // fail ends this broker's membership. The owner of the Cluster observes Done and calls Close. fail does not
 // block, so background goroutines may call it.
-func (c *Cluster) fail(err error) {
+func (c *Cluster) fail(err error) { c.leave(err, c.admitted.Load() && c.draining.Load()) }
+
+// leave is like fail. If drained is set, it reports a removal as a decommissionedError.
+func (c *Cluster) leave(err error, drained bool) {
+	if drained && errors.Is(err, ErrRemoved) {
+		err = decommissionedError{err}
+	}
 	c.cfg.Log.Error("this broker is no longer a cluster member", "broker", c.cfg.Self.String(), "error", err)
 	c.finish(err)
 }
@@ -219,7 +227,11 @@ func (c *Cluster) Resolve(node string) (addr string, ok bool) { return c.cfg.Boo
 // onCatalogChange stops this broker if it was removed or is too old for the cluster, and notifies Changed waiters.
 func (c *Cluster) onCatalogChange(st *catalog.State) {
 	self := c.cfg.Self
-	if b, ok := st.Broker(self.Node); st.WasRemoved(self.Node, self.Instance) || ok && b.Instance != self.Instance && c.caughtUp.Load() {
+	b, ok := st.Broker(self.Node)
+	if ok {
+		c.draining.Store(b.Instance == self.Instance && b.Draining)
+	}
+	if st.WasRemoved(self.Node, self.Instance) || ok && b.Instance != self.Instance && c.caughtUp.Load() {
 		c.fail(removedError(st, self))
 	}
 	if err := c.checkSupported(capability.Version(st.Finalized())); err != nil {

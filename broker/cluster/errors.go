@@ -75,6 +75,14 @@ var (
 	ErrClosed         = &Error{Code: CodeClosed}
 )
 
+// decommissionedError reports that a broker was drained, and then removed while its process was running.
+type decommissionedError struct{ error }
+
+func (e decommissionedError) Unwrap() error { return e.error }
+
+// Decommissioned tells `felix serve` that the broker has stopped as requested.
+func (decommissionedError) Decommissioned() {}
+
 func permanentError(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }

@@ -222,6 +222,7 @@ func (c *Cluster) bootstrap(ctx context.Context, cluster string) error {
 			return fmt.Errorf("bootstrap cluster %s: %w", cluster, err)
 		}
 	}
+	c.admitted.Store(true)
 	c.cfg.Log.Info("bootstrapped a cluster", "cluster", cluster, "broker", c.cfg.Self.String())
 	return c.cfg.Book.markJoined()
 }

@@ -158,4 +158,5 @@ type barrierResponse struct {
 type removalNotice struct {
 	Cluster  string `json:"cluster"`
 	Instance string `json:"instance"`
+	Drained  *bool  `json:"drained,omitempty"` // the notice can overtake the drain; nil from brokers before 0.5.0
 }

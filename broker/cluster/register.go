@@ -23,6 +23,7 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 		// that as fatal, because a member of this cluster may still respond.
 		early := errors.Is(err, ErrForeign) && time.Since(began) < c.cfg.Timings.Propose
 		if err == nil || isPermanent(err) && !early {
+			c.admitted.Store(err == nil)
 			return index, err
 		}
 		if time.Since(lastLogged) > waitLogInterval {

@@ -115,8 +115,12 @@ func (c *Cluster) onRemoved(_ context.Context, _ string, body json.RawMessage) (
 	if req.Instance != c.cfg.Self.Instance || req.Cluster != c.cfg.Book.Cluster() {
 		return nil, permanentError(CodeInvalid, "the removal notice is for a different broker")
 	}
-	c.fail(permanentError(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory",
-		c.cfg.Self, req.Cluster))
+	drained := c.draining.Load()
+	if req.Drained != nil {
+		drained = *req.Drained
+	}
+	c.leave(permanentError(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory",
+		c.cfg.Self, req.Cluster), drained)
 	return struct{}{}, nil
 }
 

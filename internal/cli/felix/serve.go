@@ -198,6 +198,10 @@ func (a *app) logger(o *serveOptions, dev bool) *slog.Logger {
 
 func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 	b, err := broker.Start(ctx, cfg)
+	if stoppedAsRequested(err, &cfg) {
+		cfg.Log.Info("broker is down", slog.Any("reason", err))
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -210,7 +214,7 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 	case <-ctx.Done():
 		cfg.Log.Info("broker is shutting down")
 	case err = <-exited:
-		if errors.As(err, new(interface{ Decommissioned() })) {
+		if stoppedAsRequested(err, &cfg) {
 			cfg.Log.Info("broker is shutting down", slog.Any("reason", err))
 			err = nil
 		} else {
@@ -225,6 +229,12 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 	}
 	cfg.Log.Info("broker is down")
 	return nil
+}
+
+// stoppedAsRequested reports whether err is a removal after a drain. With cluster.rejoin that is still a failure,
+// because the broker's supervisor must restart it.
+func stoppedAsRequested(err error, cfg *broker.Config) bool {
+	return errors.As(err, new(interface{ Decommissioned() })) && !cfg.Cluster.Rejoin
 }
 
 // printDevInfo prints the addresses and token of a broker in development mode, and commands to try.

@@ -13,12 +13,26 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
+func withOneReplica(cfg *broker.Config) {
+	cfg.Cluster.Groups, cfg.Cluster.Replicas, cfg.Cluster.Voters = 1, 1, 1
+}
+
+// awaitRemoval waits until n has stopped, and checks whether it stopped as requested.
+func awaitRemoval(t *testing.T, n *simcluster.Node, decommissioned bool) {
+	t.Helper()
+	testkit.Eventually(t, "the broker stops", func() bool { return n.Err() != nil })
+	err := n.Err()
+	if got := errors.As(err, new(interface{ Decommissioned() })); got != decommissioned || !errors.Is(err, cluster.ErrRemoved) {
+		t.Errorf("removal: got %v with decommissioned = %t, want %v and %t", err, got, cluster.ErrRemoved, decommissioned)
+	}
+}
+
 func TestOnlyADrainedBrokerIsDecommissioned(t *testing.T) {
 	t.Parallel()
 	for name, drains := range map[string][]bool{"never drained": nil, "drained": {true}, "undrained": {true, false}} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
-				c := simcluster.Start(t, 3, func(cfg *broker.Config) { cfg.Cluster.Groups, cfg.Cluster.Replicas, cfg.Cluster.Voters = 1, 1, 1 })
+				c := simcluster.Start(t, 3, withOneReplica)
 				first, idle := c.Members()[0], c.Members()[2]
 				operations, want := parts.Of(first.Broker()).Cluster, false
 				for _, want = range drains {
@@ -27,12 +41,62 @@ func TestOnlyADrainedBrokerIsDecommissioned(t *testing.T) {
 				}
 				testkit.Eventually(t, "the broker is empty", func() bool { return brokertest.Holdings(t, first, idle.Name) == "" })
 				testkit.Must(t, operations.Remove(t.Context(), idle.Name, true))
-				testkit.Eventually(t, "the broker stops", func() bool { return idle.Err() != nil })
-				err := idle.Err()
-				if got := errors.As(err, new(interface{ Decommissioned() })); got != want || !errors.Is(err, cluster.ErrRemoved) {
-					t.Errorf("removal: got %v with decommissioned = %t, want %v and %t", err, got, cluster.ErrRemoved, want)
-				}
+				awaitRemoval(t, idle, want)
+
+				testkit.Must(t, idle.TryStop())
+				idle.Spawn()
+				awaitRemoval(t, idle, false)
 			})
 		})
 	}
+}
+
+func TestBrokerIsDecommissionedWhileItStarts(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 1, withOneReplica)
+		first, joining := c.Members()[0], c.Add("joining", withOneReplica)
+		operations := parts.Of(first.Broker()).Cluster
+		c.Net.Delay(first.Name, joining.Name, 100*time.Millisecond, 0)
+		joining.Spawn()
+		testkit.Eventually(t, "the broker is registered", func() bool { return len(operations.State().Brokers()) == 2 })
+		testkit.Must(t, operations.SetDraining(t.Context(), joining.Name, true))
+		testkit.Must(t, operations.Remove(t.Context(), joining.Name, false))
+		awaitRemoval(t, joining, true)
+	})
+}
+
+func TestBrokerThatMissedItsDrainIsDecommissioned(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 2, withOneReplica)
+		first, idle := c.Members()[0], c.Members()[1]
+		operations := parts.Of(first.Broker()).Cluster
+		c.Net.Cut(first.Name, idle.Name)
+		c.Net.Reset(first.Name, idle.Name)
+		testkit.Must(t, operations.SetDraining(t.Context(), idle.Name, true))
+		time.Sleep(time.Second)
+		c.Net.Heal(first.Name, idle.Name)
+		testkit.Must(t, operations.Remove(t.Context(), idle.Name, false))
+		awaitRemoval(t, idle, true)
+	})
+}
+
+func TestBootstrapBrokerThatMissedItsRemovalIsDecommissioned(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 2, withOneReplica)
+		first, second := c.Members()[0], c.Members()[1]
+		operations := parts.Of(second.Broker()).Cluster
+		testkit.Must(t, operations.SetDraining(t.Context(), first.Name, true))
+		testkit.Eventually(t, "the broker is empty", func() bool {
+			st := operations.Status(t.Context())
+			return st.Brokers[0].Draining && st.Brokers[0].Holds == cluster.Holdings{}
+		})
+		c.Net.Cut(first.Name, second.Name)
+		c.Net.Reset(first.Name, second.Name)
+		testkit.Must(t, operations.Remove(t.Context(), first.Name, false))
+		c.Net.Heal(first.Name, second.Name)
+		awaitRemoval(t, first, true)
+	})
 }
