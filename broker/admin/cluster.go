@@ -104,11 +104,11 @@ type ClusterBroker struct {
 	Trouble string `json:"trouble,omitempty"`
 	// Time of the last response from the broker.
 	Heard time.Time `json:"heard,omitzero"`
-	// Number of group replicas on the broker.
+	// Number of group replicas on the broker. For a draining broker, it includes assigned replicas that block its removal.
 	Replicas int `json:"replicas"`
 	// Number of groups that the broker leads.
 	Leads int `json:"leads"`
-	// Number of unreplicated shards that the broker owns.
+	// Number of unreplicated shards that the broker owns. For a draining broker, it includes shards that are moving to it.
 	Shards int `json:"shards"`
 	// Number of Memory shards among those. A drain discards their records.
 	MemoryShards int `json:"memory_shards,omitempty"`

@@ -38,9 +38,11 @@ func statusOf(st *catalog.State, lastReports map[string]lastReport, leader func(
 	}
 	for i := range s.Brokers {
 		assessBroker(&s.Brokers[i], s.Groups)
-		s.Brokers[i].countAssignments(st)
 	}
 	s.countShards(st, lastReports)
+	for i := range s.Brokers {
+		s.Brokers[i].countAssignments(st)
+	}
 	s.Diverged = divergedReplicas(s.Brokers, lastReports)
 	return s
 }
@@ -174,17 +176,18 @@ func assessBroker(b *BrokerStatus, groups []GroupStatus) {
 	}
 }
 
-// countAssignments raises a draining broker's replica count to the number of groups that block its removal. The
-// leaders' reports omit a replica that is assigned but not yet added, or whose removal the catalog has yet to record.
+// countAssignments raises a draining broker's counts to the assignments that block its removal. The leaders' reports
+// omit a replica that is assigned but not yet added, or whose removal the catalog has yet to record.
 func (b *BrokerStatus) countAssignments(st *catalog.State) {
 	if !b.Draining {
 		return
 	}
-	assigned := len(st.Holdings(b.NodeID).Groups)
+	holdings := st.Holdings(b.NodeID)
+	assigned := len(holdings.Groups)
 	if b.Holds.Voter {
 		assigned-- // the metadata group
 	}
-	b.Holds.Replicas = max(b.Holds.Replicas, assigned)
+	b.Holds.Replicas, b.Holds.Shards = max(b.Holds.Replicas, assigned), holdings.Shards
 }
 
 func groupsText(ids []uint32) string {

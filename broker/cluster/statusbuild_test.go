@@ -225,3 +225,14 @@ func TestDrainingBrokerIsEmptyOnlyIfItCanBeRemoved(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainingBrokerHoldsAnIncomingShard(t *testing.T) {
+	s := newStatusFixture(t)
+	name, incarnation := catalog.Name{Tenant: "t", Namespace: "n", Stream: "s"}, strings.Repeat("ab", 16)
+	s.do(t, catalog.CreateStream{Spec: catalog.StreamSpec{Name: name, Shards: 1}, Incarnation: incarnation, Places: []catalog.ShardPlace{{Owner: "b"}}})
+	s.do(t, catalog.BeginMove{MoveShard: catalog.MoveShard{Name: name, Incarnation: incarnation, Epoch: 1, To: "c"}})
+	s.do(t, catalog.SetDraining{Node: "c", Draining: true})
+	if got := s.status().Brokers[2].Holds.Shards; got != 1 {
+		t.Errorf("shards of the move's draining destination: got %d, want 1", got)
+	}
+}

@@ -2946,7 +2946,7 @@ components:
           type: string
           format: date-time
         replicas:
-          description: Number of group replicas on the broker.
+          description: Number of group replicas on the broker. For a draining broker, it includes assigned replicas that block its removal.
           type: integer
           format: int64
         leads:
@@ -2954,7 +2954,7 @@ components:
           type: integer
           format: int64
         shards:
-          description: Number of unreplicated shards that the broker owns.
+          description: Number of unreplicated shards that the broker owns. For a draining broker, it includes shards that are moving to it.
           type: integer
           format: int64
         voter:

@@ -76,8 +76,12 @@ func DrainProgress(st *admin.ClusterStatus, node string) (line string, omitted i
 	}
 	obstacles := slices.Clone(b.DrainBlocked)
 	for i := range st.Groups {
-		if g := &st.Groups[i]; g.Next != "" && HasMember(g, node) {
+		switch g := &st.Groups[i]; {
+		case !HasMember(g, node):
+		case g.Next != "":
 			obstacles = append(obstacles, fmt.Sprintf("group %d: %s", g.Group, g.Next))
+		case g.Leader == "":
+			obstacles = append(obstacles, fmt.Sprintf("group %d has no leader: its replicas cannot move until a majority of them is running", g.Group))
 		}
 	}
 	for _, m := range st.Moves {

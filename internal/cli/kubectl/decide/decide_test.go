@@ -234,3 +234,14 @@ func TestHibernatingWithoutVolumesIsRefused(t *testing.T) {
 		t.Error("all that is in memory would go")
 	}
 }
+
+func TestDrainProgressNamesAGroupWithoutALeader(t *testing.T) {
+	c := &admin.ClusterStatus{
+		Brokers: []admin.ClusterBroker{{Node: "a", Draining: true, Replicas: 1}},
+		Groups:  []admin.ClusterGroup{{Group: 2, Members: []admin.ClusterMember{{Node: "a"}}}},
+	}
+	const want = "a still has 1 replica; group 2 has no leader: its replicas cannot move until a majority of them is running"
+	if got, _, done := clusterops.DrainProgress(c, "a"); got != want || done {
+		t.Errorf("DrainProgress: got %q and done = %t, want %q and false", got, done, want)
+	}
+}
