@@ -242,7 +242,8 @@ func (l *peerSender) start(closing <-chan struct{}, timeout time.Duration, kind 
 }
 
 // closeIfBlocked closes c once blockedWriteAfter has passed and closing is closed, unless stop is called first. A
-// partly written frame cannot be withdrawn, so only that ends a blocked write. The other groups resend their requests.
+// partly written frame cannot be withdrawn, so only closing the connection ends a blocked write. The write may merely
+// be waiting behind another group's large frame. The other groups then resend their requests.
 func closeIfBlocked(c *frameConn, closing <-chan struct{}) (stop func()) {
 	written := make(chan struct{})
 	timer := time.AfterFunc(blockedWriteAfter, func() {
