@@ -182,7 +182,9 @@ func (c *Cluster) Err() error {
 
 // fail ends this broker's membership. The owner of the Cluster observes Done and calls Close. fail does not
 // block, so background goroutines may call it.
-func (c *Cluster) fail(err error) { c.leave(err, c.admitted.Load() && c.draining.Load()) }
+func (c *Cluster) fail(err error) {
+	c.leave(err, c.admitted.Load() && c.draining.Load()) // a start after the removal is a failure
+}
 
 // leave is like fail. If drained is set, it reports a removal as a decommissionedError.
 func (c *Cluster) leave(err error, drained bool) {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -328,4 +329,20 @@ func TestMinorityRejectsChanges(t *testing.T) {
 			t.Errorf("got %d", got)
 		}
 	})
+}
+
+// Brokers before 0.5.0 send no drain state in a removal notice, so the removed broker uses its own catalog.
+func TestRemovalNoticeOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	for _, drained := range []bool{false, true} {
+		testkit.Simulate(t, func(t *testing.T) {
+			c := newTestCluster(t).bootstrap(2)[1].cluster
+			testkit.Must(t, c.SetDraining(t.Context(), c.cfg.Self.Node, drained))
+			_, err := c.onRemoved(t.Context(), "a", fmt.Appendf(nil, `{"cluster":%q,"instance":%q}`, c.State().Cluster(), c.cfg.Self.Instance))
+			testkit.Must(t, err)
+			if got := errors.As(c.Err(), new(decommissionedError)); got != drained || !errors.Is(c.Err(), ErrRemoved) {
+				t.Errorf("removal: got %v with decommissioned = %t, want a removal with %t", c.Err(), got, drained)
+			}
+		})
+	}
 }

@@ -83,7 +83,7 @@ func (c *Cluster) fenceIfSuperseded(err error) {
 	if err := c.cfg.Book.update(func(p *bookState) { p.SupersededBy = refused.Cluster }); err != nil {
 		c.cfg.Log.Error("failed to record that this broker is fenced", "error", err)
 	}
-	c.fail(fencedError(c.cfg.Self, refused.Cluster))
+	c.leave(fencedError(c.cfg.Self, refused.Cluster), false) // even a drain did not request this stop
 }
 
 func fencedError(self quorum.Server, successor string) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -105,6 +106,10 @@ func (c *Cluster) catchUpCatalog(ctx context.Context, index uint64) error {
 		case <-more:
 		case <-logTicker.C:
 			c.cfg.Log.Info("waiting for the catalog", "index", at, "wanted", index)
+			// A removed broker receives no catalog, and the placement controller does not check its membership yet.
+			if _, _, err := c.registerOnce(ctx); errors.Is(err, ErrRemoved) {
+				c.fail(err)
+			}
 		case <-ctx.Done():
 			return fmt.Errorf("wait for the catalog (have %d of %d): %w", at, index, context.Cause(ctx))
 		}

@@ -158,5 +158,7 @@ type barrierResponse struct {
 type removalNotice struct {
 	Cluster  string `json:"cluster"`
 	Instance string `json:"instance"`
-	Drained  *bool  `json:"drained,omitempty"` // the notice can overtake the drain; nil from brokers before 0.5.0
+	// Drained reports whether the broker was draining, because the notice can arrive before that catalog change.
+	// Brokers before 0.5.0 omit it.
+	Drained *bool `json:"drained,omitempty"`
 }

@@ -34,6 +34,9 @@ func requireFenced(t *testing.T, err error) {
 	if !errors.Is(err, ErrRemoved) || !strings.Contains(err.Error(), "fenced") {
 		t.Fatalf("got %v, want the broker fenced", err)
 	}
+	if errors.As(err, new(decommissionedError)) {
+		t.Fatalf("fencing: got the requested stop %v, want a failure", err)
+	}
 }
 
 func TestForcedRecoveryResumesAfterInterruptions(t *testing.T) {
@@ -107,6 +110,7 @@ func TestForcedRecoveryFencesAPartitionedMajority(t *testing.T) {
 		a := w.newBroker("a").mustStart(single, withBootstrap)
 		b, c := w.newBroker("b").mustStart(withJoin(a)), w.newBroker("c").mustStart(withJoin(a))
 		c.stop()
+		testkit.Must(t, a.cluster.SetDraining(t.Context(), "b", true))
 		w.net.Partition([]string{"a", "b"}, []string{"c"})
 		finishRecovery(t, c.mustStart(withRecovery(a.cluster.State().Cluster(), c)))
 		for group := uint32(1); group <= 3; group++ {
