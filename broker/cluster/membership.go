@@ -77,8 +77,8 @@ func nextStep(v membershipView) step {
 	return step{}
 }
 
-// planAdd returns the step that adds a missing member as a learner, or a wait or promotion if none can be added. Only
-// one learner catches up at a time, to limit the leader's load. An unreachable node does not block the others.
+// planAdd returns the step that adds a missing member as a learner, or a wait or another step if none can be added. Only
+// one learner catches up at a time, to limit the leader's load. An unreachable node blocks only the steps that need it.
 func planAdd(v membershipView) step {
 	waiting := step{}
 	for _, node := range slices.Concat(v.desired.voters, v.desired.learners) {
@@ -101,8 +101,10 @@ func planAdd(v membershipView) step {
 		}
 		return step{stepAdd, s, "the catalog assigns it a replica"}
 	}
-	if s := planPromote(v); s.kind != stepNone { // an unreachable node must not delay a promotion
-		return s
+	for _, next := range []func(membershipView) step{planPromote, planRemove} {
+		if s := next(v); s.kind != stepNone && s.kind != stepWait {
+			return s
+		}
 	}
 	return waiting
 }

@@ -71,6 +71,10 @@ func TestNextStep(t *testing.T) {
 		{"others go before the leader", "a1", "a1 b1 c1 d1 e1", "", "c d e", "", "a1 b1 c1 d1 e1", "", "", "remove b1"},
 		{"a learner that is to be none goes at once", "a1", "a1 b1 c1+", "", "a b", "", "a1 b1 c1", "c", "c1", "remove c1"},
 		{"a voter becomes a learner", "a1", "a1 b1 c1 d1", "", "a b c", "d", "a1 b1 c1 d1", "", "", "demote d1"},
+		{"an unreachable learner does not delay a demotion", "a1", "a1 b1 c1 d1 e1+", "", "a b c", "d e", "a1 b1 c1 d1 e1", "e", "e1", "demote d1"},
+		{"a learner that cannot be added does not delay a demotion", "a1", "a1 b1 c1 d1", "", "a b c", "d e", "a1 b1 c1 d1 e1", "e", "e1", "demote d1"},
+		{"an unreachable learner does not delay a transfer", "a1", "a1 b1 c1 d1 e1+", "", "b c d", "a e", "a1 b1 c1 d1 e1", "e", "e1", "transfer b1"},
+		{"an unreachable learner that must vote delays a demotion", "a1", "a1 b1 c1 d1+", "", "a b d", "c", "a1 b1 c1 d1", "d", "d1", "wait d1"},
 		{"a learner stays one", "a1", "a1 b1 c1 d1+", "", "a b c", "d", "a1 b1 c1 d1", "", "", "none"},
 		{"a group without a placement is left alone", "a1", "a1 b1", "", "", "", "a1 b1", "", "", "none"},
 	} {
