@@ -85,7 +85,11 @@ func DrainProgress(st *admin.ClusterStatus, node string) (line string, omitted i
 		}
 	}
 	for _, m := range st.Moves {
-		if m.From == node && m.Problem != "" {
+		switch to := FindBroker(st, m.To); {
+		case m.From != node:
+		case to != nil && !to.Up:
+			obstacles = append(obstacles, Shard(m.Name, m.Shard)+": its destination "+m.To+" is unreachable")
+		case m.Problem != "":
 			obstacles = append(obstacles, Shard(m.Name, m.Shard)+": "+m.Problem)
 		}
 	}

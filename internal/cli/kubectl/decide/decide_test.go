@@ -245,3 +245,14 @@ func TestDrainProgressNamesAGroupWithoutALeader(t *testing.T) {
 		t.Errorf("DrainProgress: got %q and done = %t, want %q and false", got, done, want)
 	}
 }
+
+func TestDrainProgressNamesAnUnreachableDestination(t *testing.T) {
+	c := &admin.ClusterStatus{
+		Brokers: []admin.ClusterBroker{{Node: "a", Up: true, Draining: true, Shards: 1}, {Node: "b"}},
+		Moves:   []admin.ClusterMove{{Name: admin.Name{Tenant: "t", Namespace: "n", Stream: "s"}, From: "a", To: "b"}},
+	}
+	const want = "a still has 1 shard; shard 0 of t/n/s: its destination b is unreachable"
+	if got, _, done := clusterops.DrainProgress(c, "a"); got != want || done {
+		t.Errorf("DrainProgress: got %q and done = %t, want %q and false", got, done, want)
+	}
+}
