@@ -198,7 +198,7 @@ func (a *app) logger(o *serveOptions, dev bool) *slog.Logger {
 
 func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 	b, err := broker.Start(ctx, cfg)
-	if stoppedAsRequested(err, &cfg) {
+	if stoppedAsRequested(err, &cfg) || isInterruption(ctx, err) {
 		cfg.Log.Info("broker is down", slog.Any("reason", err))
 		return nil
 	}
