@@ -272,17 +272,22 @@ up() {
 	echo "cluster $name: $count nodes, KUBECONFIG=$dir/kubeconfig inside network namespace $name; hack/k8s/cluster.sh run kubectl get pods -A"
 }
 
+# An interrupted "add" can leave a namespace without a node directory, so the namespaces are found by name.
+delete_namespaces() {
+	local space
+	for space in "/run/netns/$name"-n[0-9] "/run/netns/$name"-n[0-9][0-9] "/run/netns/$name"; do
+		[ ! -e "$space" ] || ip netns delete "${space##*/}"
+	done
+}
+
 down() {
 	local node group
-	[ -d "$dir/run" ] || { echo "cluster $name: not running"; return 0; }
+	[ -d "$dir/run" ] || { delete_namespaces; echo "cluster $name: not running"; return 0; }
 	for node in "$dir"/nodes/n*; do
 		[ ! -d "$node" ] || unplug "$(basename "$node")"
 	done
 	end registry provisioner kube-scheduler kube-controller-manager kube-apiserver etcd
-	for node in "$dir"/nodes/n*; do
-		[ ! -e "/run/netns/$name-$(basename "$node")" ] || ip netns delete "$name-$(basename "$node")"
-	done
-	[ ! -e "/run/netns/$name" ] || ip netns delete "$name"
+	delete_namespaces
 	# Remove the cluster's cgroups, which are now empty, deepest first.
 	while read -r group; do
 		find "$group" -depth -type d -exec rmdir {} + 2>/dev/null || true
