@@ -51,17 +51,24 @@ func TestOnlyADrainedBrokerIsDecommissioned(t *testing.T) {
 	}
 }
 
+// drainStartingBroker drains a broker that has registered, but has not received the response yet.
+func drainStartingBroker(t *testing.T) (c *simcluster.Cluster, first, joining *simcluster.Node) {
+	t.Helper()
+	c = simcluster.Start(t, 1, withOneReplica)
+	first, joining = c.Members()[0], c.Add("joining", withOneReplica)
+	operations := parts.Of(first.Broker()).Cluster
+	c.Net.Delay(first.Name, joining.Name, 100*time.Millisecond, 0)
+	joining.Spawn()
+	testkit.Eventually(t, "the broker is registered", func() bool { return len(operations.State().Brokers()) == 2 })
+	testkit.Must(t, operations.SetDraining(t.Context(), joining.Name, true))
+	return c, first, joining
+}
+
 func TestBrokerIsDecommissionedWhileItStarts(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := simcluster.Start(t, 1, withOneReplica)
-		first, joining := c.Members()[0], c.Add("joining", withOneReplica)
-		operations := parts.Of(first.Broker()).Cluster
-		c.Net.Delay(first.Name, joining.Name, 100*time.Millisecond, 0)
-		joining.Spawn()
-		testkit.Eventually(t, "the broker is registered", func() bool { return len(operations.State().Brokers()) == 2 })
-		testkit.Must(t, operations.SetDraining(t.Context(), joining.Name, true))
-		testkit.Must(t, operations.Remove(t.Context(), joining.Name, false))
+		_, first, joining := drainStartingBroker(t)
+		testkit.Must(t, parts.Of(first.Broker()).Cluster.Remove(t.Context(), joining.Name, false))
 		awaitRemoval(t, joining, true)
 	})
 }
@@ -69,17 +76,11 @@ func TestBrokerIsDecommissionedWhileItStarts(t *testing.T) {
 func TestStartingBrokerThatMissedItsRemovalStops(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := simcluster.Start(t, 1, withOneReplica)
-		first, joining := c.Members()[0], c.Add("joining", withOneReplica)
-		operations := parts.Of(first.Broker()).Cluster
-		c.Net.Delay(first.Name, joining.Name, 100*time.Millisecond, 0)
-		joining.Spawn()
-		testkit.Eventually(t, "the broker is registered", func() bool { return len(operations.State().Brokers()) == 2 })
-		testkit.Must(t, operations.SetDraining(t.Context(), joining.Name, true))
+		c, first, joining := drainStartingBroker(t)
 		time.Sleep(150 * time.Millisecond) // the join response arrives, but the catalog does not
 		c.Net.Cut(first.Name, joining.Name)
 		c.Net.Reset(first.Name, joining.Name)
-		testkit.Must(t, operations.Remove(t.Context(), joining.Name, false))
+		testkit.Must(t, parts.Of(first.Broker()).Cluster.Remove(t.Context(), joining.Name, false))
 		c.Net.Heal(first.Name, joining.Name)
 		awaitRemoval(t, joining, false)
 	})
