@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -107,19 +108,27 @@ type terminal struct {
 	cmd    *exec.Cmd
 	out    *notifyingBuffer
 	exited chan error
+	// jobs reads from a pipe that all of the block's processes inherit, so it ends when the last one has exited.
+	jobs *os.File
 }
 
 func (s Shell) startServer(ctx context.Context, b Block) (*terminal, error) {
 	t := &terminal{block: b, cmd: s.bashCommand(ctx, b.Text), out: &notifyingBuffer{changed: make(chan struct{}, 1)}, exited: make(chan error, 1)}
 	t.cmd.Stdout, t.cmd.Stderr = t.out, t.out
-	if err := t.cmd.Start(); err != nil {
+	jobs, inherited, err := os.Pipe()
+	if err != nil {
 		return nil, err
+	}
+	t.jobs, t.cmd.ExtraFiles = jobs, []*os.File{inherited}
+	if err := errors.Join(t.cmd.Start(), inherited.Close()); err != nil {
+		return nil, errors.Join(err, jobs.Close())
 	}
 	go func() { t.exited <- t.cmd.Wait() }()
 	for !s.Ready(t.out.String()) {
 		select {
 		case <-t.out.changed:
 		case err := <-t.exited:
+			t.stopJobs()
 			return nil, t.earlyExitError(err)
 		}
 	}
@@ -138,6 +147,7 @@ func (t *terminal) stop() error {
 	if t == nil {
 		return nil
 	}
+	defer t.stopJobs()
 	if syscall.Kill(-t.cmd.Process.Pid, syscall.SIGINT) != nil { // the server has already exited
 		return t.earlyExitError(<-t.exited)
 	}
@@ -155,6 +165,16 @@ func (t *terminal) stop() error {
 		return fmt.Errorf("the block at line %d, after Ctrl-C: %w\n%s%s", t.block.Line, err, t.block.Text, t.out.String())
 	}
 	return nil
+}
+
+// stopJobs ends the block's background jobs and waits for them, because they may still write to its directory.
+func (t *terminal) stopJobs() {
+	defer t.jobs.Close()
+	_ = syscall.Kill(-t.cmd.Process.Pid, syscall.SIGTERM) // fails if there is no job
+	_ = t.jobs.SetReadDeadline(time.Now().Add(stopTimeout))
+	if _, err := io.Copy(io.Discard, t.jobs); err != nil {
+		_ = syscall.Kill(-t.cmd.Process.Pid, syscall.SIGKILL)
+	}
 }
 
 // notifyingBuffer is a concurrency-safe buffer that signals its changed channel on every write.

@@ -39,6 +39,22 @@ func TestRunStopsServerBeforeStartingNext(t *testing.T) {
 	}
 }
 
+func TestRunWaitsForAServersBackgroundJobs(t *testing.T) {
+	s := newTestShell(t)
+	server := Block{Server: true, Text: `trap '' INT TERM
+(until [ -e ended ]; do sleep 0.1; done; sleep 0.2; echo >stopped) >/dev/null 2>&1 &
+trap 'echo >ended; exit 0' INT
+echo here
+while :; do sleep 0.1 || :; done
+`}
+	if _, err := s.Run(t.Context(), []Block{server}); err != nil {
+		t.Fatalf("run the server: got %v, want no error", err)
+	}
+	if _, err := os.Stat(filepath.Join(s.Dir, "stopped")); err != nil {
+		t.Errorf("read the job's last file: got %v, want the job to have exited", err)
+	}
+}
+
 // A failed command, even inside a pipeline, stops the run, and the error identifies its block.
 func TestRunFails(t *testing.T) {
 	for name, blocks := range map[string][]Block{
