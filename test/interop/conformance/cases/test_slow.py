@@ -92,7 +92,9 @@ class Stalled(BrokerCase):
     def test_frozen_process_drop_new(self):
         """The lag exceeds the limit, so the subscriber receives subscription_lagged and resumes from the log."""
         before = self.lagged()
-        self.others_are_unaffected(queue={"entries": 100, "on_full": "DropNew"})
+        # An entry can have many records. The limit must admit fewer than the client's own queue of 256, or the client can
+        # overflow and resubscribe before the broker's notice arrives.
+        self.others_are_unaffected(queue={"bytes": 100 * (8 << 10), "on_full": "DropNew"})
         self.assertGreater(self.lagged(), before, "the broker did not end the subscription")
 
     def lagged(self):
