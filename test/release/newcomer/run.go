@@ -169,7 +169,7 @@ func (t *terminal) stop() error {
 
 // stopJobs ends the block's background jobs and waits for them, because they may still write to its directory.
 func (t *terminal) stopJobs() {
-	defer t.jobs.Close()
+	defer func() { _ = t.jobs.Close() }()
 	_ = syscall.Kill(-t.cmd.Process.Pid, syscall.SIGTERM) // fails if there is no job
 	_ = t.jobs.SetReadDeadline(time.Now().Add(stopTimeout))
 	if _, err := io.Copy(io.Discard, t.jobs); err != nil {
