@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -60,6 +61,8 @@ type step struct {
 //
 // A server whose data directory is no longer registered can never return, and is removed first. As long as such a
 // server is a voter, it only makes a majority harder to reach.
+//
+// A wait never delays a step that does not depend on it.
 func nextStep(v membershipView) step {
 	if !sameMembers(v.members, v.reported) {
 		return step{stepReport, v.self, "members changed"}
@@ -69,16 +72,21 @@ func nextStep(v membershipView) step {
 			return step{stepRemove, m.Server, "its data directory is no longer registered in the cluster"}
 		}
 	}
+	waiting := step{}
 	for _, next := range []func(membershipView) step{planAdd, planPromote, planRemove} {
-		if s := next(v); s.kind != stepNone {
+		switch s := next(v); {
+		case s.kind == stepNone:
+		case s.kind != stepWait:
 			return s
+		case !slices.Contains(v.desired.voters, waiting.server.Node): // a missing voter is the cause of any later wait
+			waiting = s
 		}
 	}
-	return step{}
+	return waiting
 }
 
-// planAdd returns the step that adds a missing member as a learner, or a wait or another step if none can be added. Only
-// one learner catches up at a time, to limit the leader's load. An unreachable node blocks only the steps that need it.
+// planAdd returns the step that adds a missing member as a learner, or a wait if none can be added. Only one learner
+// catches up at a time, to limit the leader's load. An unreachable node does not block the others.
 func planAdd(v membershipView) step {
 	waiting := step{}
 	for _, node := range slices.Concat(v.desired.voters, v.desired.learners) {
@@ -91,26 +99,23 @@ func planAdd(v membershipView) step {
 				if v.up(node) {
 					return step{stepWait, s, fmt.Sprintf("waiting while %s catches up: %d entries remaining", node, lag)}
 				}
-				waiting = step{stepWait, s, "the learner " + node + " is unreachable"}
+				waiting = cmp.Or(waiting, step{stepWait, s, "the learner " + node + " is unreachable"})
 			}
 			continue
 		}
 		if !v.up(node) {
-			waiting = step{stepWait, s, node + " cannot be added because it is unreachable"}
+			waiting = cmp.Or(waiting, step{stepWait, s, node + " cannot be added because it is unreachable"})
 			continue
 		}
 		return step{stepAdd, s, "the catalog assigns it a replica"}
 	}
-	for _, next := range []func(membershipView) step{planPromote, planRemove} {
-		if s := next(v); s.kind != stepNone && s.kind != stepWait {
-			return s
-		}
-	}
 	return waiting
 }
 
-// planPromote promotes a desired voter that has caught up as a learner.
+// planPromote promotes a desired voter that has caught up as a learner. It promotes none while another is reachable and
+// still catching up, so that the group has an intermediate number of voters only briefly.
 func planPromote(v membershipView) step {
+	promotion := step{}
 	for _, node := range v.desired.voters {
 		s, registered := v.server(node)
 		m, in := memberOf(v.members, s)
@@ -118,10 +123,12 @@ func planPromote(v membershipView) step {
 			continue
 		}
 		if ok, _ := v.caughtUp(s); ok {
-			return step{stepPromote, s, "it has caught up"}
+			promotion = cmp.Or(promotion, step{stepPromote, s, "it has caught up"})
+		} else if v.up(node) {
+			return step{}
 		}
 	}
-	return step{}
+	return promotion
 }
 
 // planRemove returns the step that removes an unwanted member or demotes a voter. An unwanted leader first transfers

@@ -75,6 +75,11 @@ func TestNextStep(t *testing.T) {
 		{"a learner that cannot be added does not delay a demotion", "a1", "a1 b1 c1 d1", "", "a b c", "d e", "a1 b1 c1 d1 e1", "e", "e1", "demote d1"},
 		{"an unreachable learner does not delay a transfer", "a1", "a1 b1 c1 d1 e1+", "", "b c d", "a e", "a1 b1 c1 d1 e1", "e", "e1", "transfer b1"},
 		{"an unreachable learner that must vote delays a demotion", "a1", "a1 b1 c1 d1+", "", "a b d", "c", "a1 b1 c1 d1", "d", "d1", "wait d1"},
+		{"a lagging learner does not delay a promotion", "a1", "a1 b1 c1+ e1+", "", "a b c", "e", "a1 b1 c1 e1", "", "e1", "promote c1"},
+		{"a lagging learner does not delay a demotion", "a1", "a1 b1 c1 d1 e1+", "", "a b c", "d e", "a1 b1 c1 d1 e1", "", "e1", "demote d1"},
+		{"a lagging learner delays the next learner", "a1", "a1 b1 c1 d1+", "", "a b c", "d e", "a1 b1 c1 d1 e1", "", "d1", "wait d1"},
+		{"a blocked demotion is reported before an unreachable learner", "a1", "a1 b1 c1 d1 e1+", "", "a b c", "d e", "a1 b1 c1 d1 e1", "b c e", "b1 c1 e1", "wait d1"},
+		{"an unreachable voter is reported before an unreachable learner", "a1", "a1 b1 e1+", "", "a b c", "e", "a1 b1 c1 e1", "c e", "e1", "wait c1"},
 		{"a learner stays one", "a1", "a1 b1 c1 d1+", "", "a b c", "d", "a1 b1 c1 d1", "", "", "none"},
 		{"a group without a placement is left alone", "a1", "a1 b1", "", "", "", "a1 b1", "", "", "none"},
 	} {

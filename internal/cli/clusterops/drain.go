@@ -78,10 +78,11 @@ func DrainProgress(st *admin.ClusterStatus, node string) (line string, omitted i
 	for i := range st.Groups {
 		switch g := &st.Groups[i]; {
 		case !HasMember(g, node):
+		case g.Group == 0 && !b.Voter: // a drained broker remains a learner of the metadata group
 		case g.Next != "":
 			obstacles = append(obstacles, fmt.Sprintf("group %d: %s", g.Group, g.Next))
 		case g.Leader == "":
-			obstacles = append(obstacles, fmt.Sprintf("group %d has no leader: its replicas cannot move until a majority of them is running", g.Group))
+			obstacles = append(obstacles, fmt.Sprintf("group %d has no leader: check that a majority of its replicas is running", g.Group))
 		}
 	}
 	for _, m := range st.Moves {

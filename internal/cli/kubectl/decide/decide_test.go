@@ -240,9 +240,21 @@ func TestDrainProgressNamesAGroupWithoutALeader(t *testing.T) {
 		Brokers: []admin.ClusterBroker{{Node: "a", Draining: true, Replicas: 1}},
 		Groups:  []admin.ClusterGroup{{Group: 2, Members: []admin.ClusterMember{{Node: "a"}}}},
 	}
-	const want = "a still has 1 replica; group 2 has no leader: its replicas cannot move until a majority of them is running"
+	const want = "a still has 1 replica; group 2 has no leader: check that a majority of its replicas is running"
 	if got, _, done := clusterops.DrainProgress(c, "a"); got != want || done {
 		t.Errorf("DrainProgress: got %q and done = %t, want %q and false", got, done, want)
+	}
+}
+
+func TestDrainProgressNamesTheMetadataGroupOnlyForAVoter(t *testing.T) {
+	for voter, want := range map[bool]string{false: "a still has 1 replica", true: "a still has 1 replica, a vote in the metadata group; group 0: waiting"} {
+		c := &admin.ClusterStatus{
+			Brokers: []admin.ClusterBroker{{Node: "a", Draining: true, Replicas: 1, Voter: voter}},
+			Groups:  []admin.ClusterGroup{{Leader: "b", Next: "waiting", Members: []admin.ClusterMember{{Node: "a", Voter: voter}}}},
+		}
+		if got, _, _ := clusterops.DrainProgress(c, "a"); got != want {
+			t.Errorf("DrainProgress with voter = %t: got %q, want %q", voter, got, want)
+		}
 	}
 }
 
