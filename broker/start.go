@@ -63,7 +63,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 		if err := step(ctx); err != nil {
 			stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(cfg.ShutdownTimeout))
 			defer cancel()
-			return nil, errors.Join(err, b.Shutdown(stopCtx))
+			return nil, startError(err, b.Shutdown(stopCtx))
 		}
 	}
 	b.serving.Store(true)
@@ -71,6 +71,21 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 		slog.String("version", cfg.Version), slog.Int("streams", len(b.streams.List())))
 	return b, nil
 }
+
+// startError joins the cause of a failed start-up with the result of the shutdown that followed it.
+func startError(cause, shutdown error) error {
+	if shutdown != nil {
+		shutdown = shutdownError{shutdown}
+	}
+	return errors.Join(cause, shutdown)
+}
+
+type shutdownError struct{ error }
+
+func (e shutdownError) Unwrap() error { return e.error }
+
+// ShutdownFailed tells `felix serve` to report a failure, even if the stop was requested.
+func (shutdownError) ShutdownFailed() {}
 
 func (b *Broker) loadStreams(ctx context.Context) error {
 	err := b.mode.start(ctx)

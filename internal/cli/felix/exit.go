@@ -89,17 +89,18 @@ func (e stoppedWaitingError) Is(target error) bool { return target == context.De
 // wrapInterrupted replaces an error caused by the cancellation of ctx with an interruptedError. A user who pressed
 // Ctrl-C does not need to know which operation noticed first.
 func wrapInterrupted(ctx context.Context, err error) error {
-	var already *interruptedError
-	var status *statusError
-	if !isInterruption(ctx, err) || errors.As(err, &already) || errors.As(err, &status) {
+	if ctx.Err() == nil || err == nil {
 		return err
 	}
-	return &interruptedError{"interrupted"}
-}
-
-// isInterruption reports whether the cancellation of ctx caused err.
-func isInterruption(ctx context.Context, err error) bool {
-	return ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx)))
+	var already *interruptedError
+	var status *statusError
+	switch {
+	case errors.As(err, &already), errors.As(err, &status):
+		return err
+	case errors.Is(err, context.Canceled), errors.Is(err, context.Cause(ctx)):
+		return &interruptedError{"interrupted"}
+	}
+	return err
 }
 
 // describeError formats err as one line, followed by a remedy if there is one.

@@ -198,7 +198,7 @@ func (a *app) logger(o *serveOptions, dev bool) *slog.Logger {
 
 func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 	b, err := broker.Start(ctx, cfg)
-	if stoppedAsRequested(err, &cfg) || isInterruption(ctx, err) {
+	if startStoppedAsRequested(ctx, err, &cfg) {
 		cfg.Log.Info("broker is down", slog.Any("reason", err))
 		return nil
 	}
@@ -229,6 +229,15 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 	}
 	cfg.Log.Info("broker is down")
 	return nil
+}
+
+// startStoppedAsRequested reports whether a signal or a planned removal ended the start-up, and the broker then shut down
+// cleanly. After a signal the cause is not examined, because an interrupted step can report any error.
+func startStoppedAsRequested(ctx context.Context, err error, cfg *broker.Config) bool {
+	if err == nil || errors.As(err, new(interface{ ShutdownFailed() })) {
+		return false
+	}
+	return ctx.Err() != nil || stoppedAsRequested(err, cfg)
 }
 
 // stoppedAsRequested reports whether err is a removal after a drain. With cluster.rejoin that is still a failure,

@@ -1,6 +1,7 @@
 package felix
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -28,6 +29,34 @@ func TestOnlyADecommissionedBrokerWithoutRejoinStopsAsRequested(t *testing.T) {
 	} {
 		if got := stoppedAsRequested(tc.err, &broker.Config{Cluster: tc.cluster}); got != tc.want {
 			t.Errorf("stoppedAsRequested for %s: got %t, want %t", tc.name, got, tc.want)
+		}
+	}
+}
+
+type shutdownError struct{ error }
+
+func (shutdownError) ShutdownFailed() {}
+
+func TestStartUpStopsAsRequestedOnlyIfItsShutdownSucceeds(t *testing.T) {
+	signalled, cancel := context.WithCancel(t.Context())
+	cancel()
+	noLeader, unclean := errors.New("the catalog cannot be changed now"), shutdownError{errors.New("close the log")}
+	decommissioned := decommissionedError{errors.New("removed")}
+	for _, tc := range []struct {
+		ctx  context.Context
+		err  error
+		want bool
+	}{
+		{signalled, nil, false},
+		{signalled, context.Canceled, true},
+		{signalled, noLeader, true},
+		{signalled, errors.Join(context.Canceled, unclean), false},
+		{t.Context(), noLeader, false},
+		{t.Context(), decommissioned, true},
+		{t.Context(), errors.Join(decommissioned, unclean), false},
+	} {
+		if got := startStoppedAsRequested(tc.ctx, tc.err, &broker.Config{Cluster: &broker.Cluster{}}); got != tc.want {
+			t.Errorf("startStoppedAsRequested(%q) with signal = %t: got %t, want %t", tc.err, tc.ctx.Err() != nil, got, tc.want)
 		}
 	}
 }

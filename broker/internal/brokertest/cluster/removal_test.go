@@ -25,6 +25,9 @@ func awaitRemoval(t *testing.T, n *simcluster.Node, decommissioned bool) {
 	if got := errors.As(err, new(interface{ Decommissioned() })); got != decommissioned || !errors.Is(err, cluster.ErrRemoved) {
 		t.Errorf("removal: got %v with decommissioned = %t, want %v and %t", err, got, cluster.ErrRemoved, decommissioned)
 	}
+	if errors.As(err, new(interface{ ShutdownFailed() })) {
+		t.Errorf("shutdown after the removal: got %v, want a clean shutdown", err)
+	}
 }
 
 func TestOnlyADrainedBrokerIsDecommissioned(t *testing.T) {
