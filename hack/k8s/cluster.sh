@@ -282,7 +282,15 @@ delete_namespaces() {
 
 down() {
 	local node group
-	[ -d "$dir/run" ] || { delete_namespaces; echo "cluster $name: not running"; return 0; }
+	if [ ! -d "$dir/run" ]; then
+		if [ -n "$(ip netns pids "$name" 2>/dev/null)" ]; then
+			echo "cluster $name: not in $dir, but its network namespace is in use; set TMPDIR as it was for 'up'" >&2
+			return 1
+		fi
+		delete_namespaces
+		echo "cluster $name: not running"
+		return 0
+	fi
 	for node in "$dir"/nodes/n*; do
 		[ ! -d "$node" ] || unplug "$(basename "$node")"
 	done
