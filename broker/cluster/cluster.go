@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -183,15 +184,17 @@ func (c *Cluster) Err() error {
 // fail ends this broker's membership. The owner of the Cluster observes Done and calls Close. fail does not
 // block, so background goroutines may call it.
 func (c *Cluster) fail(err error) {
-	c.leave(err, c.admitted.Load() && c.draining.Load()) // a start after the removal is a failure
+	// A broker that was started after its removal is never admitted, although its catalog still shows the drain.
+	c.leave(err, c.admitted.Load() && c.draining.Load())
 }
 
 // leave is like fail. If drained is set, it reports a removal as a decommissionedError.
 func (c *Cluster) leave(err error, drained bool) {
+	level := slog.LevelError
 	if drained && errors.Is(err, ErrRemoved) {
-		err = decommissionedError{err}
+		err, level = decommissionedError{err}, slog.LevelInfo
 	}
-	c.cfg.Log.Error("this broker is no longer a cluster member", "broker", c.cfg.Self.String(), "error", err)
+	c.cfg.Log.Log(context.Background(), level, "this broker is no longer a cluster member", "broker", c.cfg.Self.String(), "error", err)
 	c.finish(err)
 }
 
@@ -246,6 +249,10 @@ func removedError(st *catalog.State, self quorum.Server) error {
 	if b, ok := st.Broker(self.Node); ok && b.Instance != self.Instance {
 		return permanentError(CodeRemoved, "broker %s is now registered in cluster %s with a different data directory (%s): delete this obsolete directory (%s) to rejoin", self.Node, st.Cluster(), b.Instance, self.Instance)
 	}
-	return permanentError(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory",
-		self, st.Cluster())
+	return removalError(self, st.Cluster())
+}
+
+func removalError(self quorum.Server, cluster string) error {
+	return permanentError(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory or with cluster.rejoin",
+		self, cluster)
 }

@@ -304,9 +304,11 @@ func resultError(r catalog.Result, err error) error {
 func describeHoldings(h *catalog.HoldsError) string {
 	var parts []string
 	if len(h.Groups) > 0 {
-		parts = append(parts, fmt.Sprintf("replicas of groups %v", h.Groups))
+		parts = append(parts, "replicas of "+groupsText(h.Groups))
 	}
-	if h.Shards > 0 {
+	if h.Shards == 1 {
+		parts = append(parts, "an unreplicated shard")
+	} else if h.Shards > 1 {
 		parts = append(parts, fmt.Sprintf("%d unreplicated shards", h.Shards))
 	}
 	return fmt.Sprintf("broker %s still holds %s: drain it before removing it", h.Node, strings.Join(parts, " and "))

@@ -119,8 +119,7 @@ func (c *Cluster) onRemoved(_ context.Context, _ string, body json.RawMessage) (
 	if req.Drained != nil {
 		drained = *req.Drained
 	}
-	c.leave(permanentError(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory",
-		c.cfg.Self, req.Cluster), drained)
+	c.leave(removalError(c.cfg.Self, req.Cluster), drained)
 	return struct{}{}, nil
 }
 

@@ -49,8 +49,8 @@ type BrokerStatus struct {
 	ClockProblem string
 }
 
-// Holdings counts a broker's replicas, leaderships and shards. The counts of a draining broker include every other
-// assignment that blocks its removal.
+// Holdings counts a broker's replicas, leaderships and shards. The counts of a draining broker also include the
+// assignments that block its removal.
 type Holdings struct {
 	Replicas int  // number of data group replicas
 	Leads    int  // number of data groups that the broker leads
