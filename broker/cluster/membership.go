@@ -97,7 +97,7 @@ func planAdd(v membershipView) step {
 		if m, in := memberOf(v.members, s); in {
 			if ok, lag := v.caughtUp(s); !m.Voter && !ok {
 				if v.up(node) {
-					return step{stepWait, s, fmt.Sprintf("waiting while %s catches up: %d entries remaining", node, lag)}
+					return cmp.Or(waiting, catchUpWait(s, lag))
 				}
 				waiting = cmp.Or(waiting, step{stepWait, s, "the learner " + node + " is unreachable"})
 			}
@@ -115,20 +115,27 @@ func planAdd(v membershipView) step {
 // planPromote promotes a desired voter that has caught up as a learner. It promotes none while another is reachable and
 // still catching up, so that the group has an intermediate number of voters only briefly.
 func planPromote(v membershipView) step {
-	promotion := step{}
+	var promotion, waiting step
 	for _, node := range v.desired.voters {
 		s, registered := v.server(node)
 		m, in := memberOf(v.members, s)
 		if !registered || !in || m.Voter {
 			continue
 		}
-		if ok, _ := v.caughtUp(s); ok {
+		switch ok, lag := v.caughtUp(s); {
+		case ok:
 			promotion = cmp.Or(promotion, step{stepPromote, s, "it has caught up"})
-		} else if v.up(node) {
-			return step{}
+		case v.up(node):
+			return catchUpWait(s, lag)
+		default:
+			waiting = catchUpWait(s, lag)
 		}
 	}
-	return promotion
+	return cmp.Or(promotion, waiting)
+}
+
+func catchUpWait(s quorum.Server, lag uint64) step {
+	return step{stepWait, s, fmt.Sprintf("waiting while %s catches up: %d entries remaining", s.Node, lag)}
 }
 
 // planRemove returns the step that removes an unwanted member or demotes a voter. An unwanted leader first transfers

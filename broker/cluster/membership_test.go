@@ -91,6 +91,32 @@ func TestNextStep(t *testing.T) {
 	}
 }
 
+func TestWaitNamesItsCause(t *testing.T) {
+	for want, v := range map[string]membershipView{
+		"the learner d is unreachable":                    tableView("a1", "a1 b1 c1 d1+", "", "a b d", "c", "a1 b1 c1 d1", "d", "d1"),
+		"waiting while d catches up: 9 entries remaining": tableView("a1", "a1 b1 c1 d1+", "", "a b d", "c", "a1 b1 c1 d1", "", "d1"),
+		"c cannot be added because it is unreachable":     tableView("a1", "a1 b1 e1+", "", "a b c", "e", "a1 b1 c1 e1", "c", "e1"),
+	} {
+		if got := nextStep(v); got.kind != stepWait || got.reason != want {
+			t.Errorf("nextStep: got %s (%s), want a wait (%s)", got.brief(), got.reason, want)
+		}
+	}
+}
+
+// After stepNone, the leader sleeps until the catalog changes.
+func TestLearnerThatFallsBehindDuringThePlanIsAwaited(t *testing.T) {
+	for _, away := range []string{"", "b"} {
+		v, reads := tableView("a1", "a1 b1+", "", "a b", "", "a1 b1", away, ""), map[quorum.Server]int{}
+		v.caughtUp = func(s quorum.Server) (bool, uint64) {
+			reads[s]++
+			return reads[s] == 1, 0
+		}
+		if got := nextStep(v).brief(); got != "wait b1" {
+			t.Errorf("nextStep with %q unreachable: got %s, want wait b1", away, got)
+		}
+	}
+}
+
 func TestLeadershipTransfersTryEachVoter(t *testing.T) {
 	v := tableView("a1", "a1 b1 c1 d1", "", "b c d", "", "a1 b1 c1 d1", "", "")
 	for _, want := range []string{"b", "c", "d", "b"} {

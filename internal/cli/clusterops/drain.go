@@ -78,7 +78,7 @@ func DrainProgress(st *admin.ClusterStatus, node string) (line string, omitted i
 	for i := range st.Groups {
 		switch g := &st.Groups[i]; {
 		case !HasMember(g, node):
-		case g.Group == 0 && !b.Voter: // a drained broker remains a learner of the metadata group
+		case g.Group == 0 && g.Leader != "" && !b.Voter: // a drained broker remains a learner of the metadata group
 		case g.Next != "":
 			obstacles = append(obstacles, fmt.Sprintf("group %d: %s", g.Group, g.Next))
 		case g.Leader == "":
