@@ -284,7 +284,8 @@ down() {
 	local node group
 	if [ ! -d "$dir/run" ]; then
 		if [ -n "$(ip netns pids "$name" 2>/dev/null)" ]; then
-			echo "cluster $name: not in $dir, but its network namespace is in use; set TMPDIR as it was for 'up'" >&2
+			echo "cluster $name: not in $dir, but its network namespace is in use; set TMPDIR as it was for 'up'," \
+				"or end the processes that 'ip netns pids $name' lists" >&2
 			return 1
 		fi
 		delete_namespaces

@@ -95,7 +95,7 @@ func wrapInterrupted(ctx context.Context, err error) error {
 	var already *interruptedError
 	var status *statusError
 	switch {
-	case errors.As(err, &already), errors.As(err, &status):
+	case errors.As(err, &already), errors.As(err, &status), shutdownFailed(err):
 		return err
 	case errors.Is(err, context.Canceled), errors.Is(err, context.Cause(ctx)):
 		return &interruptedError{"interrupted"}

@@ -234,11 +234,11 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 // startStoppedAsRequested reports whether a signal or a planned removal ended the start-up, and the broker then shut down
 // cleanly. After a signal the cause is not examined, because an interrupted step can report any error.
 func startStoppedAsRequested(ctx context.Context, err error, cfg *broker.Config) bool {
-	if err == nil || errors.As(err, new(interface{ ShutdownFailed() })) {
-		return false
-	}
-	return ctx.Err() != nil || stoppedAsRequested(err, cfg)
+	return err != nil && !shutdownFailed(err) && (ctx.Err() != nil || stoppedAsRequested(err, cfg))
 }
+
+// shutdownFailed reports whether err is from a start-up that could not release what it had acquired.
+func shutdownFailed(err error) bool { return errors.As(err, new(interface{ ShutdownFailed() })) }
 
 // stoppedAsRequested reports whether err is a removal after a drain. With cluster.rejoin that is still a failure,
 // because the broker's supervisor must restart it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"felix.dev/felix/broker"
@@ -36,6 +37,15 @@ func TestOnlyADecommissionedBrokerWithoutRejoinStopsAsRequested(t *testing.T) {
 type shutdownError struct{ error }
 
 func (shutdownError) ShutdownFailed() {}
+
+func TestInterruptionDoesNotHideAFailedShutdown(t *testing.T) {
+	signalled, cancel := context.WithCancel(t.Context())
+	cancel()
+	want := errors.New("close the log")
+	if got := wrapInterrupted(signalled, errors.Join(context.Canceled, shutdownError{want})); !strings.Contains(got.Error(), want.Error()) {
+		t.Errorf("wrapInterrupted: got %q, want it to contain %q", got, want)
+	}
+}
 
 func TestStartUpStopsAsRequestedOnlyIfItsShutdownSucceeds(t *testing.T) {
 	signalled, cancel := context.WithCancel(t.Context())
