@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"felix.dev/felix/broker/internal/base/cputime"
+	"felix.dev/felix/internal/base/cputime"
 )
 
 const (

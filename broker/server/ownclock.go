@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"felix.dev/felix/broker/internal/base/cputime"
 	"felix.dev/felix/broker/udp"
+	"felix.dev/felix/internal/base/cputime"
 )
 
 const (

@@ -4,17 +4,20 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"felix.dev/felix/internal/base/cputime"
 	"felix.dev/felix/internal/base/iolock"
 	"felix.dev/felix/internal/transport/framezip"
 )
 
-// frozenClockTimeout is the real time for which a simulated clock may stand still before watchClock panics.
+// frozenClockTimeout is the time for which a simulated clock may stand still before watchClock panics. It is the process's
+// CPU time while a simulation can run, and otherwise real time.
 const frozenClockTimeout = 3 * time.Minute
 
 func init() { iolock.Simulate() }
@@ -58,21 +61,37 @@ func Simulated() bool { return time.Now().Year() < 2020 }
 
 // watchClock panics if the simulated clock stops advancing, and lists the goroutines that block it.
 func watchClock(ctx context.Context, test string, ticks *atomic.Int64) {
-	for last := int64(-1); ticks.Load() != last; {
-		last = ticks.Load()
+	last, cpuAtTick := ticks.Load(), cputime.Used()
+	for {
 		select {
 		case <-time.After(frozenClockTimeout):
 		case <-ctx.Done():
 			return
 		}
+		if now := ticks.Load(); now != last {
+			last, cpuAtTick = now, cputime.Used()
+		} else if busy := busyGoroutines(); !starved(busy, cputime.Used()-cpuAtTick) {
+			panic(fmt.Sprintf("%s: the simulated clock has stopped. A loop does not wait, or a lock that is held across I/O is not from package iolock.\n\n%s",
+				test, strings.Join(busy, "\n\n")))
+		}
 	}
+}
+
+// busyGoroutines returns the stacks of the goroutines that prevent a simulated clock from advancing.
+func busyGoroutines() (busy []string) {
 	dump := make([]byte, 64<<20)
-	var busy []string
 	for stack := range strings.SplitSeq(string(dump[:runtime.Stack(dump, true)]), "\n\n") {
 		if head, _, _ := strings.Cut(stack, "\n"); strings.Contains(head, "bubble") && !strings.Contains(head, "(durable)") {
 			busy = append(busy, stack)
 		}
 	}
-	panic(fmt.Sprintf("%s: the simulated clock has stopped. A loop does not wait, or a lock that is held across I/O is not from package iolock.\n\n%s",
-		test, strings.Join(busy, "\n\n")))
+	return busy
+}
+
+// starved reports whether a clock may be standing still only because the process has received little CPU time.
+func starved(busy []string, cpu time.Duration) bool {
+	return cpu > 0 && cpu < frozenClockTimeout && slices.ContainsFunc(busy, func(stack string) bool {
+		head, _, _ := strings.Cut(stack, "\n")
+		return strings.Contains(head, "[runnable")
+	})
 }

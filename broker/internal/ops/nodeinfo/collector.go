@@ -7,10 +7,10 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/egress"
-	"felix.dev/felix/broker/internal/base/cputime"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/server"
+	"felix.dev/felix/internal/base/cputime"
 )
 
 const sampleInterval = 5 * time.Second
