@@ -29,7 +29,6 @@ func TestReplaysHoldBoundedMemory(t *testing.T) {
 	s := p.create("s")
 	publish(t, publisher(t, p.dial(), s), 1, 0, records, size)
 	before := p.heap()
-	ctx := bounded(t)
 	c := p.dial(window(16 << 10))
 	var all []*reader
 	for range readers {
@@ -40,7 +39,7 @@ func TestReplaysHoldBoundedMemory(t *testing.T) {
 	var most int64
 	for step := range uint64(8) {
 		for _, r := range all {
-			if err := r.until(ctx, 4*(step+1)); err != nil {
+			if err := r.until(bounded(t), 4*(step+1)); err != nil {
 				t.Fatal(err)
 			}
 		}
