@@ -31,9 +31,8 @@ func tlsConfig(t *testing.T) *tls.Config {
 	}
 }
 
-// transfer sends size bytes from server to client over QUIC on these sockets
-// and returns the state of the server's connection.
-func transfer(t *testing.T, server, client *Conn, size int, started func()) quic.ConnectionState {
+// transfer sends size bytes from server to client over QUIC on these sockets.
+func transfer(t *testing.T, server, client *Conn, size int, started func()) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
 	defer cancel()
@@ -51,7 +50,6 @@ func transfer(t *testing.T, server, client *Conn, size int, started func()) quic
 	defer ln.Close()
 
 	data := bytes.Repeat([]byte("0123456789abcdef"), 1<<14)
-	state := make(chan quic.ConnectionState, 1)
 	sent := make(chan [32]byte, 1)
 	served := make(chan error, 1)
 	go func() {
@@ -72,7 +70,6 @@ func transfer(t *testing.T, server, client *Conn, size int, started func()) quic
 					return err
 				}
 			}
-			state <- conn.ConnectionState()
 			sent <- [32]byte(sum.Sum(nil))
 			return s.Close()
 		}()
@@ -101,7 +98,6 @@ func transfer(t *testing.T, server, client *Conn, size int, started func()) quic
 	if err := conn.CloseWithError(0, ""); err != nil {
 		t.Error(err)
 	}
-	return <-state
 }
 
 // countTrains counts quic-go's segmented writes. The nth write returns fail[n], if set, instead of reaching the socket.
@@ -125,12 +121,9 @@ func TestQUIC(t *testing.T) {
 			server, report := listen(t, o)
 			client, _ := listen(t, o)
 			trains := countTrains(server, nil)
-			state := transfer(t, server, client, 8<<20, nil)
-			if state.GSO != report.GSO {
-				t.Errorf("quic-go has GSO %v, the report %v", state.GSO, report.GSO)
-			}
-			if n := trains.Load(); report.GSO && n == 0 {
-				t.Error("no trains were sent")
+			transfer(t, server, client, 8<<20, nil)
+			if n := trains.Load(); report.GSO != (n > 0) {
+				t.Errorf("transfer: got %d trains, want trains only if the report has GSO (%v)", n, report.GSO)
 			}
 		})
 	}
@@ -142,8 +135,9 @@ func TestOffloadOff(t *testing.T) {
 	server, report := listen(t, Options{GRO: true})
 	client, _ := listen(t, Options{GRO: true})
 	trains := countTrains(server, nil)
-	if state := transfer(t, server, client, 4<<20, nil); state.GSO || report.GSO || trains.Load() != 0 {
-		t.Errorf("GSO %v, report %+v, %d trains", state.GSO, report, trains.Load())
+	transfer(t, server, client, 4<<20, nil)
+	if report.GSO || trains.Load() != 0 {
+		t.Errorf("transfer: got the report %+v and %d trains, want no GSO and no trains", report, trains.Load())
 	}
 }
 

@@ -16,11 +16,16 @@ func (l QUICListener) Accept() (Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return QUIC{c}, nil
+	return QUIC{Conn: c}, nil
 }
 
 // QUIC adapts a QUIC connection to Conn. Its streams are quic-go's own, without a wrapper.
-type QUIC struct{ *quic.Conn }
+type QUIC struct {
+	*quic.Conn
+	// GSO is true while the connection's socket uses UDP segmentation offload. It is nil if that is unknown, as for the
+	// connections of a listener, which share a socket.
+	GSO *atomic.Bool
+}
 
 // OpenStream implements Conn.
 func (c QUIC) OpenStream(ctx context.Context) (Stream, error) {
@@ -60,8 +65,7 @@ func (c QUIC) AcceptUniStream(ctx context.Context) (ReceiveStream, error) {
 
 // State implements Conn.
 func (c QUIC) State() State {
-	s := c.ConnectionState()
-	return State{TLS: s.TLS, GSO: s.GSO}
+	return State{TLS: c.ConnectionState().TLS, GSO: c.GSO != nil && c.GSO.Load()}
 }
 
 // BytesSent implements Conn.

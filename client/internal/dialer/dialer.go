@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"log/slog"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -66,22 +65,6 @@ func New(cfg *Config) *Dialer {
 	return &Dialer{transport: cfg.Transport, quic: QUICConfig(cfg), tcp: tcpConfig(cfg), peers: cfg.Peers, network: cfg.Network, log: cfg.Log}
 }
 
-// listenUDP opens a wildcard socket, which is dual-stack, or IPv4 on a host without IPv6.
-func (d *Dialer) listenUDP(ctx context.Context) (net.PacketConn, error) {
-	if d.network != nil {
-		return d.network.ListenPacket(":0")
-	}
-	log := d.log
-	if d.reported.Swap(true) {
-		log = slog.New(slog.DiscardHandler)
-	}
-	socket, report, err := udp.Listen(ctx, ":0", udp.Options{GRO: true, Log: log})
-	if err == nil && !report.GSO {
-		log.Warn("UDP segmentation offload (GSO) is unavailable or disabled; sending uses about twice the CPU")
-	}
-	return socket, err
-}
-
 // Dial connects to ip, a resolved form of addr. If checkPort is set, a QUIC handshake fails as soon as the port is found
 // closed.
 func (d *Dialer) Dial(ctx context.Context, addr, ip string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
@@ -135,7 +118,7 @@ func (d *Dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (t
 	if err != nil {
 		return nil, err
 	}
-	socket, err := d.listenUDP(ctx)
+	socket, gso, err := d.listenUDP(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +142,7 @@ func (d *Dialer) dialQUIC(ctx context.Context, addr string, conf *tls.Config) (t
 		defer d.sockets.Done()
 		closeSocket()
 	})
-	return transport.QUIC{Conn: c}, nil
+	return transport.QUIC{Conn: c, GSO: gso}, nil
 }
 
 func (d *Dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (transport.Conn, error) {

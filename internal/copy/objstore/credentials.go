@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/go-ini/ini"
+	"gopkg.in/ini.v1"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
