@@ -33,7 +33,7 @@ image=felix.local/felix:$(cat bin/felix bin/felix-operator | sha256sum | cut -c 
 hack/k8s/image.sh "$image" "$work/felix.tar"
 hack/k8s/image.sh "$image-next" "$work/felix-next.tar" next
 # The upgrade test goes from the last release to a test build of the working tree.
-released=02bde36111d84659bd7fa4fd132f2e3dd3238f34
+released=$(grep -o -E '[0-9a-f]{40}' test/release/release/list.go | tail -n 1)
 mkdir "$work/released" "$work/test-build"
 git archive "$released" | tar -x -C "$work/released"
 go build -C "$work/released" -buildvcs=false -ldflags '-s -w -X main.version=released' -o bin/ ./cmd/felix ./cmd/felix-operator

@@ -17,14 +17,17 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	felixv1 "felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/test/release/release"
 )
 
-// The format version of the last release, and the version and stream of the test capability.
+// The format version and the stream of the test capability.
 const (
-	releasedFormat = 8
-	testFormat     = 1000
-	testStream     = "felix-test-capability"
+	testFormat = 1000
+	testStream = "felix-test-capability"
 )
+
+// releasedFormat is the format version of the last release.
+var releasedFormat = int32(release.All[len(release.All)-1].Format)
 
 // TestUpgradeRollbackAndFinalize upgrades the chart, the operator and the brokers from the last release under load. A test
 // build stands in for a release with a new format.
@@ -46,27 +49,27 @@ func TestUpgradeRollbackAndFinalize(t *testing.T) {
 	scaleOperator(t, 0) // the chart brings its own
 	defer scaleOperator(t, 1)
 
-	release := func(command, image string, args ...string) {
+	deploy := func(command, image string, args ...string) {
 		t.Helper()
 		helm(t, command, append(args, "--force-conflicts", "--wait", "--timeout", "4m")...)
 		b.awaitImage(t, image)
 	}
 	upgrade := func() {
 		t.Helper()
-		release("upgrade", next, chartFolder, "--values", upgradeValues(t, next))
+		deploy("upgrade", next, chartFolder, "--values", upgradeValues(t, next))
 		b.awaitFormat(t, releasedFormat)
 	}
-	release("install", released, releasedChart, "--values", upgradeValues(t, released), "--take-ownership")
+	deploy("install", released, releasedChart, "--values", upgradeValues(t, released), "--take-ownership")
 
 	b.startLoad(t, lightLoad).during(t, "upgrade, rollback, upgrade and finalize", func() {
 		// The new operator alone restarts no pod.
 		pods := b.podIDs(t)
-		release("upgrade", released, chartFolder, "--values", upgradeValues(t, next), "--set", "brokers.main.spec.image="+released)
+		deploy("upgrade", released, chartFolder, "--values", upgradeValues(t, next), "--set", "brokers.main.spec.image="+released)
 		b.awaitReconcileBy(t, next)
 		b.requireNoRestarts(t, pods)
 
 		upgrade()
-		release("rollback", released, "1")
+		deploy("rollback", released, "1")
 		upgrade()
 
 		must(kube.Create(suiteCtx, b.streamObject(testStream, felixv1.DurabilityQuorum), owner))

@@ -112,7 +112,7 @@ func TestRaftSnapshot(t *testing.T) {
 // records and state from the released one, and then serves them alone.
 func TestSnapshotInstall(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, func(t *testing.T, released *build) {
+	forEachMixedRelease(t, func(t *testing.T, released *build) {
 		d := newCluster(t, released, 2)
 		first, added := d.brokers[0], d.brokers[1]
 		config := readYAML(t, first.config)
@@ -162,6 +162,9 @@ func (d *deployment) awaitCounter(t *testing.T, b *broker, name string) {
 	})
 }
 
+// catalogFiles has the version of the catalog file that the fixtures of a format version need.
+var catalogFiles = map[int]int{8: 9, 9: 10}
+
 // awaitFormats waits until a standalone broker has stored the fixtures in the formats that only background work produces.
 // Otherwise a test could pass without having opened them.
 func awaitFormats(t *testing.T, b *broker, released *build) {
@@ -171,7 +174,10 @@ func awaitFormats(t *testing.T, b *broker, released *build) {
 		want = append(want, "key index")
 	}
 	if released.format >= 8 {
-		want = append(want, "segment version 4", "compaction.mark", "producer state version 3", "catalog version 9")
+		want = append(want, "segment version 4", "compaction.mark", "producer state version 3")
+	}
+	if version, ok := catalogFiles[released.format]; ok {
+		want = append(want, fmt.Sprint("catalog version ", version))
 	}
 	testkit.Retry(t, "the release stores every format", pollInterval, func(context.Context) error {
 		found := map[string]bool{}

@@ -101,7 +101,7 @@ func storedFiles(t *testing.T, b *broker) map[string]string {
 func TestRollbackBeforeFinalizing(t *testing.T) {
 	t.Parallel()
 	next := nextRelease(t)
-	forEachRelease(t, func(t *testing.T, released *build) {
+	forEachMixedRelease(t, func(t *testing.T, released *build) {
 		forEachDeployment(t, released, func(t *testing.T, d *deployment, durabilities []string) {
 			d.omitPublishers = released.recordsOnly
 			d.startAll(t, released)

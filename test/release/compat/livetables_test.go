@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A released broker cannot omit records. A current relay does so for it, unless that broker cannot report tombstones.
+// A broker before 0.5.0 cannot omit records. A current relay does so for it, unless that broker cannot report tombstones.
 func TestTablesOfAReleasedBroker(t *testing.T) {
 	t.Parallel()
 	forEachStatefulRelease(t, func(t *testing.T, released *build) {
@@ -39,7 +39,10 @@ func TestTablesOfAReleasedBroker(t *testing.T) {
 			defer table.Close()
 			return table, table.WaitSynced(ctx)
 		}
-		if _, err := load(direct); !errors.As(err, new(*client.UnsupportedError)) {
+		_, err = load(direct)
+		if released.format >= 9 {
+			testkit.Must(t, err)
+		} else if !errors.As(err, new(*client.UnsupportedError)) {
 			t.Errorf("load from the released broker: got %v, want an UnsupportedError", err)
 		}
 

@@ -14,7 +14,7 @@ import (
 // TestShardsMoveBetweenReleases moves Durable shards and their state from the current build to the released one and back.
 func TestShardsMoveBetweenReleases(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, func(t *testing.T, released *build) {
+	forEachMixedRelease(t, func(t *testing.T, released *build) {
 		d := newCluster(t, released, 2)
 		d.startAll(t, released)
 		d.felix(t, released, "stream", "create", "moved", "--shards", "2")

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/test/release/release"
 )
 
@@ -53,6 +54,14 @@ func releasesFrom(format int) []*build {
 func forEachRelease(t *testing.T, test func(t *testing.T, released *build)) {
 	t.Helper()
 	forEach(t, releases, test)
+}
+
+// forEachMixedRelease is for tests that run released and current brokers in one cluster. CI runs them with the newest
+// release, and the soak with every release.
+func forEachMixedRelease(t *testing.T, test func(t *testing.T, released *build)) {
+	t.Helper()
+	count := testkit.Cases(1, len(releases))
+	forEach(t, releases[len(releases)-count:], test)
 }
 
 // forEachStatefulRelease is like forEachRelease, but omits the releases that store only records.

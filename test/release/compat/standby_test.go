@@ -70,11 +70,11 @@ func TestStandbys(t *testing.T) {
 	})
 }
 
-// TestMirrorOfReleasedBrokers runs the current commands against brokers that store no reason for a role. A promotion
-// there may be a drill, so no mirror may make its source read-only.
+// TestMirrorOfReleasedBrokers runs the current commands against 0.4.0, whose brokers store no reason for a role. A
+// promotion there may be a drill, so no mirror may make its source read-only.
 func TestMirrorOfReleasedBrokers(t *testing.T) {
 	t.Parallel()
-	forEach(t, releasesFrom(8), func(t *testing.T, released *build) {
+	forEach(t, releases[3:4], func(t *testing.T, released *build) {
 		east, west := newCluster(t, released, 1), newCluster(t, released, 1)
 		east.startAll(t, released)
 		west.startAll(t, released)

@@ -101,9 +101,16 @@ func createFixtures(t *testing.T, d *deployment, with *build, durabilities ...st
 				&sealFixture{stream: create("stream", "sealed")},
 				&producersFixture{stream: create("stream", "producers")})
 		}
+		if with.format >= 9 && durability != "Postgres" {
+			grown := create("stream", "grown", "--routing", "murmur2", "--compaction", "--compaction-max-lag", "1ms", "--tombstone-lifetime", "1s")
+			all = append(all, &keptTombstoneFixture{stream: grown})
+		}
 		if durability == "Durable" {
 			all = append(all, &retentionFixture{stream: create("stream", "limited")})
 		}
+	}
+	if with.format >= 9 {
+		all = append(all, &revocationFixture{})
 	}
 	return all
 }

@@ -21,7 +21,7 @@ import (
 // throughout, and every record must arrive once and in order. Fixtures are verified and extended after each broker.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, func(t *testing.T, released *build) {
+	forEachMixedRelease(t, func(t *testing.T, released *build) {
 		d := newCluster(t, released, 3)
 		d.startAll(t, released)
 		quorum := startLoad(t, d)
