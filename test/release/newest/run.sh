@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# An application selects the versions of the client's dependencies, and they can be newer than those in go.mod. This suite
+# upgrades them in a temporary copy of go.mod, as `go get -u` does in an application.
+#
+# suite: newest soak 20 The Go client with the newest versions of its dependencies
+set -euo pipefail
+: "${SUITE:?run this with make suite}"
+
+work=$(mktemp -d "${TMPDIR:-/tmp}/felix-newest.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+cp go.mod go.sum "$work/"
+modfile=-modfile=$work/go.mod
+
+# Without -t, the broker that the tests start keeps the pinned versions of the modules that only it uses.
+go get "$modfile" -u ./client ./client/otelfelix
+go mod tidy "$modfile"
+echo "changes to go.mod:"
+diff go.mod "$work/go.mod" | grep '^>' || echo "none"
+
+export RACE=0 GOGC=${GOGC:-400}
+hack/test.sh "$modfile" -count=1 -timeout 15m ./client/... ./felixtest/... ./internal/transport/... ./broker/udp "$@"
