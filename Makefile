@@ -92,7 +92,7 @@ sim e2e conformance:
 	hack/suite.sh $@
 
 .PHONY: soak
-soak: ## Run every suite with fresh seeds and time limits (STEPS="test chaos" selects)
+soak: ## Run every suite with fresh seeds and time limits (STEPS="test chaos" selects, STEPS=ci those of CI)
 	hack/soak.sh $(STEPS)
 
 # Other names of the suites.
@@ -145,6 +145,10 @@ manifests: ## Regenerate the CRDs, their reference (docs/reference/crds.md), the
 .PHONY: verify
 verify: ## Run the static checks: generated files, go.mod, types, repository checks, format, lint
 	hack/verify.sh
+
+.PHONY: vulncheck
+vulncheck: ## Check the product and Go's standard library against the Go vulnerability database (VULNDB=URL of a copy)
+	govulncheck=$$(hack/tool.sh govulncheck); "$$govulncheck" $(if $(VULNDB),-db '$(VULNDB)') ./...
 
 .PHONY: sbom
 sbom: ## List the modules in each binary (dist/*.modules.txt)

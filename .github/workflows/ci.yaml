@@ -4,7 +4,8 @@ name: CI
 
 on:
   push:
-    branches: ["**"]
+    branches-ignore: ["dependabot/**"] # a new version of a dependency must be reviewed before it runs as root
+  workflow_dispatch:
   workflow_call:
 
 permissions:
@@ -13,14 +14,11 @@ permissions:
 jobs:
   test:
     runs-on: [self-hosted, linux]
-    timeout-minutes: 180
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the compatibility suite builds every release
           persist-credentials: false
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: go.mod
-          cache: false # the runner keeps its own
+      - uses: ./.github/actions/setup-go
       - run: .ci/run

@@ -12,8 +12,16 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yaml
 
+  compatibility:
+    uses: ./.github/workflows/soak.yaml
+    with:
+      steps: compat # CI runs mixed-version clusters only with the newest release
+
+  vulnerabilities:
+    uses: ./.github/workflows/vulnerabilities.yaml
+
   publish:
-    needs: test
+    needs: [test, compatibility, vulnerabilities]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     permissions:
@@ -23,9 +31,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: go.mod
+      - uses: ./.github/actions/setup-go
       - name: Check the tag
         run: |
           version=$(hack/version.sh)

@@ -1,0 +1,45 @@
+# docs/internals/dependencies.md explains the exceptions.
+version: 2
+
+updates:
+  - package-ecosystem: gomod
+    # These modules must agree on the versions that they share, so one pull request updates them together.
+    directories: [/, /hack/k8s, /test/bench/peers]
+    schedule:
+      interval: weekly
+    groups:
+      kubernetes:
+        patterns: [k8s.io/*, sigs.k8s.io/*]
+      libraries:
+        patterns: ["*"]
+    ignore:
+      - dependency-name: github.com/hashicorp/raft
+      - dependency-name: github.com/hashicorp/raft-boltdb/v2
+        versions: [2.3.1]
+      - dependency-name: k8s.io/*
+        update-types: [version-update:semver-minor]
+      - dependency-name: sigs.k8s.io/controller-runtime
+        update-types: [version-update:semver-minor]
+
+  - package-ecosystem: gomod
+    directories: [/hack/tools, /hack/kubetools, /hack/charttools, /hack/image, /test/interop/kafka/clients/sarama]
+    schedule:
+      interval: monthly
+    allow:
+      - dependency-type: all # go.mod lists tools as indirect
+    groups:
+      tools:
+        patterns: ["*"]
+
+  - package-ecosystem: npm
+    directory: /test/interop/browser
+    schedule:
+      interval: monthly
+    groups:
+      tools:
+        patterns: ["*"]
+
+  - package-ecosystem: github-actions
+    directories: [/, /.github/actions/setup-go]
+    schedule:
+      interval: monthly
