@@ -11,11 +11,13 @@ package main
 // +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers/status;felixstreams/status;felixcaches/status,verbs=patch
 // +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers/finalizers;felixstreams/finalizers;felixcaches/finalizers,verbs=update
 //
-// Objects created for a FelixBroker with server-side apply, which needs create and patch. Kinds without delete are left to
-// the garbage collector. The last two kinds may not be installed, so they are not watched.
+// Objects created for a FelixBroker with server-side apply, which needs create and patch. Every kind also needs delete:
+// the admission plugin OwnerReferencesPermissionEnforcement requires that verb to adopt an existing object, such as a
+// restored CA. A policy in config/rbac/policy.yaml protects other owners' Secrets, ConfigMaps and ServiceAccounts. The
+// last two kinds may not be installed, so they are not watched.
 //
 // +kubebuilder:rbac:groups=apps,resources=statefulsets,verbs=get;list;watch;create;patch;delete
-// +kubebuilder:rbac:groups="",resources=serviceaccounts;configmaps;secrets,verbs=get;list;watch;create;patch
+// +kubebuilder:rbac:groups="",resources=serviceaccounts;configmaps;secrets,verbs=get;list;watch;create;patch;delete
 // +kubebuilder:rbac:groups="",resources=services,verbs=get;list;watch;create;patch;delete
 // +kubebuilder:rbac:groups=policy,resources=poddisruptionbudgets,verbs=get;list;watch;create;patch;delete
 // +kubebuilder:rbac:groups=networking.k8s.io,resources=networkpolicies,verbs=get;list;watch;create;patch;delete

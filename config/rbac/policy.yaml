@@ -1,7 +1,7 @@
-# RBAC cannot limit a permission to a name prefix or to terminating namespaces, so these policies narrow the write
-# permissions of the ClusterRole felix-operator-cluster. Kustomize does not rewrite expressions when an overlay moves or
-# renames the operator, so they apply to any ServiceAccount whose name contains felix-operator and that may delete
-# ClusterRoleBindings. An administrator's account, which could delete the policies anyway, is exempt.
+# RBAC cannot limit a permission to a name prefix, a label or terminating namespaces, so these policies narrow the
+# operator's write permissions. Kustomize does not rewrite expressions when an overlay moves or renames the operator, so
+# they apply to any ServiceAccount whose name contains felix-operator and that may delete ClusterRoleBindings. An
+# administrator's account, which could delete the policies anyway, is exempt.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -97,4 +97,46 @@ metadata:
   name: felix-operator-resources
 spec:
   policyName: felix-operator-resources
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: felix-operator-objects
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+      # Updates are included because the garbage collector deletes an object that is given a missing owner.
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [configmaps, secrets, serviceaccounts]
+        operations: [UPDATE, DELETE]
+        scope: "*"
+  matchConditions:
+    - name: operator
+      expression: >-
+        request.userInfo.username.matches('^system:serviceaccount:[^:]+:.*felix-operator') &&
+        authorizer.group('rbac.authorization.k8s.io').resource('clusterrolebindings').check('delete').allowed() &&
+        !authorizer.group('admissionregistration.k8s.io').resource('validatingadmissionpolicybindings').check('delete').allowed()
+  variables:
+    - name: labelled
+      expression: oldObject.metadata.?labels[?'app.kubernetes.io/managed-by'].orValue('') == 'felix-operator'
+    - name: owned
+      expression: >-
+        oldObject.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'FelixBroker' && o.apiVersion.startsWith('felix.dev/'))
+  validations:
+    - expression: variables.labelled || variables.owned
+      reason: Forbidden
+      message: the Felix operator cannot change or delete an object unless a FelixBroker owns it or it has the label app.kubernetes.io/managed-by=felix-operator
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: felix-operator-objects
+spec:
+  policyName: felix-operator-objects
   validationActions: [Deny]

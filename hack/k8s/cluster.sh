@@ -83,7 +83,8 @@ control_plane() {
 		--kubelet-preferred-address-types InternalIP --service-cluster-ip-range "$services" \
 		--service-account-issuer https://kubernetes.default.svc.cluster.local \
 		--service-account-key-file "$pki/accounts.pub" --service-account-signing-key-file "$pki/accounts.key" \
-		--authorization-mode Node,RBAC --enable-admission-plugins NodeRestriction --enable-aggregator-routing \
+		--authorization-mode Node,RBAC --enable-aggregator-routing \
+		--enable-admission-plugins NodeRestriction,OwnerReferencesPermissionEnforcement \
 		--default-not-ready-toleration-seconds 10 --default-unreachable-toleration-seconds 10 --allow-privileged
 	within 180 "the API server" kubectl get --raw /readyz
 	for component in kube-controller-manager kube-scheduler; do

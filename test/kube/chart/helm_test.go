@@ -65,6 +65,7 @@ func run(m *testing.M) (int, error) {
 		ControlPlaneStartTimeout: time.Minute,
 		ControlPlaneStopTimeout:  time.Minute,
 	}
+	env.ControlPlane.GetAPIServer().Configure().Append("enable-admission-plugins", "OwnerReferencesPermissionEnforcement") // as OpenShift does
 	if testEnv.config, err = env.Start(); err != nil {
 		return 0, err
 	}

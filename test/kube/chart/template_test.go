@@ -106,6 +106,7 @@ func TestObjects(t *testing.T) {
 	policies := []string{
 		"ValidatingAdmissionPolicy /felix-operator-bindings", "ValidatingAdmissionPolicyBinding /felix-operator-bindings",
 		"ValidatingAdmissionPolicy /felix-operator-resources", "ValidatingAdmissionPolicyBinding /felix-operator-resources",
+		"ValidatingAdmissionPolicy /felix-operator-objects", "ValidatingAdmissionPolicyBinding /felix-operator-objects",
 	}
 	tests := func(namespace string) (names []string) {
 		for _, kind := range []string{"FelixStream", "Job", "Role", "RoleBinding", "ServiceAccount"} {

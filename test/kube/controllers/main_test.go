@@ -67,6 +67,7 @@ func start() (*envtest.Environment, error) {
 		ControlPlaneStartTimeout: time.Minute,
 		ControlPlaneStopTimeout:  time.Minute,
 	}
+	env.ControlPlane.GetAPIServer().Configure().Append("enable-admission-plugins", "OwnerReferencesPermissionEnforcement") // as OpenShift does
 	if _, err := env.Start(); err != nil {
 		return nil, err
 	}

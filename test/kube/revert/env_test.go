@@ -45,6 +45,7 @@ func newTestEnv(t *testing.T) *testEnv {
 		CRDDirectoryPaths: []string{"../../../config/crd/bases"}, CRDInstallOptions: envtest.CRDInstallOptions{MaxTime: testkit.Timeout},
 		ControlPlaneStartTimeout: testkit.Timeout, ControlPlaneStopTimeout: testkit.Timeout,
 	}
+	server.ControlPlane.GetAPIServer().Configure().Append("enable-admission-plugins", "OwnerReferencesPermissionEnforcement") // as OpenShift does
 	rest, err := server.Start()
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, server.Stop()) })
