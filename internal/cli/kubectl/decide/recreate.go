@@ -3,6 +3,7 @@ package decide
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -90,8 +91,13 @@ func freshManifest(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 		TypeMeta: metav1.TypeMeta{APIVersion: v1alpha1.GroupVersion.String(), Kind: v1alpha1.BrokerKind},
 		ObjectMeta: metav1.ObjectMeta{
 			Name: b.Name, Namespace: b.Namespace, Labels: maps.Clone(b.Labels), Annotations: maps.Clone(b.Annotations),
-			OwnerReferences: b.OwnerReferences,
+			OwnerReferences: slices.Clone(b.OwnerReferences),
 		},
+	}
+	// With the admission plugin OwnerReferencesPermissionEnforcement, blockOwnerDeletion requires permission to update the
+	// owner's finalizers. A user without it would delete the FelixBroker and then fail to create it.
+	for i := range n.OwnerReferences {
+		n.OwnerReferences[i].BlockOwnerDeletion = nil
 	}
 	b.Spec.DeepCopyInto(&n.Spec)
 	n.Spec.State = v1alpha1.StateReconcile
