@@ -17,6 +17,11 @@ spec:
         - name: worker
           image: felix:latest
           args: [sub, orders, --group, billing]
+          securityContext: # for the "restricted" Pod Security Standard
+            runAsNonRoot: true
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}
           env:
             - {name: FELIX_ADDR, value: "felix.shop.svc:5000"}
             - {name: FELIX_TRANSPORT, value: prefer-tcp}
