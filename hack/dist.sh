@@ -43,6 +43,8 @@ else
 	semver=$(hack/version.sh)-dev-${version//[._]/-}
 fi
 
+hack/need.sh nodejs >&2 # npm packs the JavaScript client
+
 mkdir -p "${DIST:-dist}"
 dist=$(cd "${DIST:-dist}" && pwd)
 url=${DOWNLOAD_URL:-file://$dist}

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { root } from "./host.js";
 
 /** Imports the committed build of the client. */
-export const importClient = () => import(`data:text/javascript;base64,${readFileSync(join(root, "broker/internal/protocol/httpapi/felix.js"), "base64")}`);
+export const importClient = () => import(`data:text/javascript;base64,${readFileSync(join(root, "client/js/felix.js"), "base64")}`);
 
 /** Packs the client as `make dist` does, installs it in the sandbox, and returns the path of its module. */
 export function installClient(sandbox) {
