@@ -156,8 +156,15 @@ func Expand(encoded []byte) (wire.Records, *bufpool.Buffer, error) {
 	return r, buf, nil
 }
 
+func (b *Batch) decompressStored(buf []byte) ([]byte, error) {
+	if b.Codec == LZ4 {
+		return decompressStoredLZ4(buf, b.Data)
+	}
+	return Decompress(buf, b.Codec, b.Data)
+}
+
 func (b *Batch) expandInto(buf []byte) (wire.Records, error) {
-	raw, err := Decompress(buf[:0:b.RawBytes+spareBytes], b.Codec, b.Data)
+	raw, err := b.decompressStored(buf[: 0 : b.RawBytes+spareBytes])
 	if err != nil {
 		return wire.Records{}, err
 	}

@@ -45,23 +45,6 @@ func (b *Batch) Decompress(buf []byte) ([]byte, error) {
 	return Decompress(buf, b.Codec, b.Data)
 }
 
-// isOneLZ4Frame also requires independent blocks and no dictionary.
-func isOneLZ4Frame(data []byte) bool {
-	const magic, required, blockSums, contentSize, contentSum = "\x04\x22\x4d\x18", 0x60, 0x10, 0x08, 0x04
-	if len(data) < 7 || string(data[:4]) != magic || data[4]&^(blockSums|contentSize|contentSum) != required {
-		return false
-	}
-	optional := func(flag byte, size int64) int64 { return size * int64(min(data[4]&flag, 1)) }
-	for at := 7 + optional(contentSize, 8); at+4 <= int64(len(data)); {
-		size := binary.LittleEndian.Uint32(data[at:])
-		if at += 4; size == 0 {
-			return at+optional(contentSum, 4) == int64(len(data))
-		}
-		at += int64(size&^(1<<31)) + optional(blockSums, 4)
-	}
-	return false
-}
-
 func isOneZstdFrame(data []byte) bool {
 	const lastBlock, blockType, repeatedByte = 1, 6, 2
 	var h zstd.Header
