@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -118,6 +119,7 @@ func (v *Verifier) Verify(ctx context.Context, tenant, token string) (*Principal
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	token = trimLineEnd(token)
 	switch {
 	case token == "":
 		return nil, reject(ReasonMissing, nil)
@@ -141,6 +143,7 @@ func (v *Verifier) Verify(ctx context.Context, tenant, token string) (*Principal
 // VerifyBearer verifies a token that is presented without a tenant, as in an HTTP header. The token's tid claim selects
 // the keys.
 func (v *Verifier) VerifyBearer(ctx context.Context, token string) (*Principal, error) {
+	token = trimLineEnd(token)
 	switch {
 	case token == "":
 		return nil, reject(ReasonMissing, nil)
@@ -153,6 +156,9 @@ func (v *Verifier) VerifyBearer(ctx context.Context, token string) (*Principal, 
 	}
 	return v.Verify(ctx, c.Tenant, token)
 }
+
+// trimLineEnd removes the line ending of a token that a client read from a file. The jwt package would reject it.
+func trimLineEnd(token string) string { return strings.TrimRight(token, "\r\n") }
 
 // verifyCached returns a cached result, waits for an identical verification in progress, or verifies the token. A
 // result is reused only for the same key set, so a key rotation invalidates the tenant's cached results.

@@ -101,6 +101,8 @@ func TestVerify(t *testing.T) {
 		want                Reason // empty if the token is accepted
 	}{
 		{"good", "t1", good, ""},
+		{"trailing newline", "t1", good + "\n", ""},
+		{"trailing CRLF", "t1", good + "\r\n", ""},
 		{"no kid", "t1", header(nil), ""},
 		{"unknown kid", "t1", header(map[string]any{"kid": "x"}), ""},
 		{"kid of a wrong type", "t1", header(map[string]any{"kid": 7}), ""},
@@ -194,6 +196,9 @@ func TestVerifyBearer(t *testing.T) {
 	good := sign(t, jwt.SigningMethodEdDSA, k1.Private, nil, goodClaims())
 	if p, err := v.VerifyBearer(t.Context(), good); err != nil || p.Tenant != "t1" {
 		t.Fatalf("got %v, %v", p, err)
+	}
+	if _, err := v.VerifyBearer(t.Context(), good+"\n"); err != nil {
+		t.Errorf("VerifyBearer with a trailing newline: got %v, want no error", err)
 	}
 	// A token signed with a key of t1 cannot claim tenant t2.
 	c := goodClaims()

@@ -3,6 +3,7 @@ package tokencache
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -222,7 +223,7 @@ func nextRenewal(now, expires time.Time) time.Time {
 // validityOf returns a JWT's unverified iat and exp claims. A missing claim is zero.
 func validityOf(token string) (issued, expires time.Time) {
 	var claims jwt.RegisteredClaims
-	if _, _, err := jwt.NewParser().ParseUnverified(token, &claims); err != nil {
+	if _, _, err := jwt.NewParser().ParseUnverified(strings.TrimSpace(token), &claims); err != nil {
 		return issued, expires
 	}
 	if claims.IssuedAt != nil {

@@ -119,3 +119,12 @@ func TestRenewalIsAwaitedIfTheClockMayBeBehind(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiryOfATokenWithATrailingNewline(t *testing.T) {
+	want := time.Unix(1e9, 0)
+	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"exp": want.Unix()}).SignedString([]byte("key"))
+	testkit.Must(t, err)
+	if _, got := validityOf(token + "\r\n"); !got.Equal(want) {
+		t.Errorf("validityOf: got the expiry %v, want %v", got, want)
+	}
+}

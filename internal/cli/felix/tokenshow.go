@@ -101,7 +101,7 @@ func (a *app) tokenToShow(args []string) (string, error) {
 		}
 		return token, nil
 	}
-	return args[0], nil
+	return strings.TrimSpace(args[0]), nil
 }
 
 func parseTokenUnverified(token string) (shownToken, error) {

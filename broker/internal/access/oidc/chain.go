@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/golang-jwt/jwt/v5"
 
@@ -58,9 +59,12 @@ func (c chain) findIssuer(token string, acceptTenant func(string) bool) (*Issuer
 	return nil, mismatch
 }
 
+// trimLineEnd removes the line ending of a token that a client read from a file. The jwt package would reject it.
+func trimLineEnd(token string) string { return strings.TrimRight(token, "\r\n") }
+
 func unverifiedClaims(token string) map[string]any {
 	claims := jwt.MapClaims{}
-	_, _, _ = jwt.NewParser(jwt.WithJSONNumber()).ParseUnverified(token, claims) // full verification rejects a malformed token
+	_, _, _ = jwt.NewParser(jwt.WithJSONNumber()).ParseUnverified(trimLineEnd(token), claims) // full verification rejects a malformed token
 	return claims
 }
 

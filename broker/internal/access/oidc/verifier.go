@@ -88,7 +88,7 @@ func (v *Verifier) verify(ctx context.Context, c *Issuer, token string) (*auth.P
 		jwt.WithExpirationRequired(), jwt.WithLeeway(clockSkew), jwt.WithTimeFunc(v.cfg.Now))
 	set := v.sets[c.endpoint()]
 	var signer key
-	_, err := parser.ParseWithClaims(token, claims, func(t *jwt.Token) (_ any, err error) {
+	_, err := parser.ParseWithClaims(trimLineEnd(token), claims, func(t *jwt.Token) (_ any, err error) {
 		if _, ok := t.Header["crit"]; ok {
 			return nil, &auth.Error{Reason: auth.ReasonMalformed, Err: errors.New("crit header is not supported")}
 		}

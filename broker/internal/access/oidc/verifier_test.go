@@ -55,6 +55,7 @@ func TestVerify(t *testing.T) {
 		"RS256":                {idp.Token(rs, nil), ""},
 		"ES256":                {idp.Token(es, nil), ""},
 		"EdDSA":                {idp.Token(ed, nil), ""},
+		"trailing newline":     {idp.Token(rs, nil) + "\r\n", ""},
 		"no kid":               {idp.Token(oidctest.Key{Algorithm: "ES256", Private: es.Private}, nil), ""},
 		"string audience":      {with("aud", "felix"), ""},
 		"within the tolerance": {with("exp", float64(now.Unix())-58.5), ""},
