@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"gopkg.in/ini.v1"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"gopkg.in/ini.v1"
 )
 
 const (
@@ -99,6 +99,9 @@ func profileProvider(getenv func(string) string) (provider credentials.Provider,
 		}
 		if provider == nil && (has("aws_access_key_id") || has("credential_process")) {
 			provider = candidate
+			if command := strings.Fields(file.Section(candidate.Profile).Key("credential_process").String()); len(command) > 0 {
+				provider = &processProvider{command: command}
+			}
 		}
 	}
 	if !exists {

@@ -21,6 +21,7 @@ func TestProfileNeverFallsBackToAnotherIdentity(t *testing.T) {
 	}))
 	defer role.Close()
 	const keys = "aws_access_key_id = profile\naws_secret_access_key = s\n"
+	const process = `credential_process = echo {"Version":1,"AccessKeyId":"process","SecretAccessKey":"s"}` + "\n"
 	for name, c := range map[string]struct{ profile, config, credentials, envKey, wantKey, wantErr string }{
 		"no profile":           {wantKey: "container"},
 		"only a region":        {profile: "p", config: "[profile p]\nregion = eu-west-1\ns3 =\n  addressing_style = path", wantKey: "container"},
@@ -30,8 +31,11 @@ func TestProfileNeverFallsBackToAnotherIdentity(t *testing.T) {
 		"SSO":                  {profile: "p", config: "[profile p]\nsso_session = corp", wantErr: "sso_session"},
 		"default SSO":          {config: "[default]\nsso_account_id = 1", wantErr: "sso_account_id"},
 		"role":                 {profile: "p", config: "[profile p]\nrole_arn = arn\nsource_profile = p", credentials: "[p]\n" + keys, wantErr: "role_arn"},
+		"process":              {profile: "p", config: "[profile p]\n" + process, wantKey: "process"},
+		"process and keys":     {profile: "p", credentials: "[p]\n" + keys + process, wantKey: "process"},
+		"process for SSO":      {profile: "p", config: "[profile p]\nsso_region = eu-west-1\n" + process, wantKey: "process"},
 		"failing process":      {profile: "p", credentials: "[p]\ncredential_process = false now", wantErr: "exit status 1"},
-		"half a key":           {profile: "p", credentials: "[p]\naws_access_key_id = profile", wantErr: "incomplete"},
+		"half a key":           {profile: "p", credentials: "[p]\naws_access_key_id = profile", wantErr: "aws_secret_access_key must both be set"},
 		"half a key in an env": {envKey: "env", wantErr: "AWS_SECRET_ACCESS_KEY"},
 	} {
 		t.Run(name, func(t *testing.T) {
