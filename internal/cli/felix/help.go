@@ -120,6 +120,7 @@ func splitFlags(cmd *cobra.Command) (own, connection []flagHelp) {
 		single := pflag.NewFlagSet("", pflag.ContinueOnError)
 		single.AddFlag(f)
 		syntax, description, _ := strings.Cut(strings.TrimSpace(single.FlagUsages()), "  ")
+		syntax = strings.TrimSuffix(syntax, "[=true|false]") // it would push most switches out of the first column
 		help := flagHelp{syntax, strings.TrimSpace(description)}
 		if len(f.Annotations[settings.Annotation]) > 0 {
 			connection = append(connection, help)
