@@ -173,7 +173,7 @@ func TestClusterChanges(t *testing.T) {
 		errs  string
 	}{
 		{[]string{"undrain", "c"}, []admin.ClusterStatus{{Brokers: []admin.ClusterBroker{{Node: "c", Draining: true}}}}, "POST /v1/cluster/brokers/c/undrain", "undrained c\n", ""},
-		{[]string{"undrain", "c"}, []admin.ClusterStatus{healthyCluster()}, "POST /v1/cluster/brokers/c/undrain", "c was not draining\n", ""},
+		{[]string{"undrain", "c"}, []admin.ClusterStatus{healthyCluster()}, "POST /v1/cluster/brokers/c/undrain", "undrained c\n", ""}, // the status may be stale
 		{[]string{"remove", "c"}, nil, "DELETE /v1/cluster/brokers/c", "removed c\n", ""},
 		{[]string{"remove", "c", "--force"}, nil, "DELETE /v1/cluster/brokers/c?force=true", "removed c\n", ""},
 		{[]string{"transfer", "4", "b"}, nil, "POST /v1/cluster/groups/4/pin  b", "group 4 is led by b\n", "the leader is pinned until you run 'felix cluster unpin 4'\n"},

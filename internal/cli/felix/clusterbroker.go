@@ -95,18 +95,10 @@ func (a *app) clusterUndrain() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		node := args[0]
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
-			before, err := q.clusterStatus(ctx)
-			if err != nil {
-				return fmt.Errorf("undrain %s: %w", node, err)
-			}
 			if err := q.send(ctx, "undrain "+node, clusterops.Undrain(node)); err != nil {
 				return err
 			}
-			text := "undrained " + node
-			if b := clusterops.FindBroker(&before, node); b != nil && !b.Draining && !b.Cordoned {
-				text = node + " was not draining"
-			}
-			_, err = fmt.Fprintln(a.env.Stdout, text)
+			_, err := fmt.Fprintf(a.env.Stdout, "undrained %s\n", node)
 			return err
 		})
 	}

@@ -57,6 +57,14 @@ func TestRestart(t *testing.T) {
 	}
 }
 
+// The status may come from a broker that has not learned of the drain yet.
+func TestUndrainDoesNotRelyOnTheStatus(t *testing.T) {
+	const want = "felix-2 is back in service\n"
+	if got := newTestEnv(t).ok("drain", "felix-2", "--undo"); got != want {
+		t.Errorf("drain --undo: got %q, want %q", got, want)
+	}
+}
+
 func TestDrain(t *testing.T) {
 	w := newTestEnv(t)
 	w.fails("the operator would revert the drain of felix-2", "drain", "felix-2")

@@ -100,11 +100,7 @@ func (a *app) undrain(ctx context.Context, v *clusterView, m *admin.ClusterBroke
 	if err != nil {
 		return err
 	}
-	if m.Draining || m.Cordoned {
-		fmt.Fprintf(a.env.Stdout, "%s is back in service\n", m.Node)
-	} else {
-		fmt.Fprintf(a.env.Stdout, "%s was not draining\n", m.Node)
-	}
+	fmt.Fprintf(a.env.Stdout, "%s is back in service\n", m.Node)
 	if v.broker.Spec.State == v1alpha1.StatePaused {
 		fmt.Fprintf(a.env.Stderr, "%s/%s is still paused; run 'kubectl felix resume %s' to resume reconciliation\n", v.broker.Namespace, v.broker.Name, v.broker.Name)
 	}
