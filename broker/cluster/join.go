@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,24 +91,41 @@ func (c *Cluster) rejoin(ctx context.Context) error {
 // catchUpCatalog waits until the local catalog has applied the given log index and is known to match the majority's
 // history. It then marks the broker as joined.
 func (c *Cluster) catchUpCatalog(ctx context.Context, index uint64) error {
+	if err := c.awaitCatalogIndex(ctx, index); err != nil {
+		return err
+	}
+	if err := c.awaitVerifiedCatalog(ctx); err != nil {
+		return err
+	}
+	return c.cfg.Book.markJoined()
+}
+
+// awaitCatalogIndex waits until the local catalog has applied the given log index.
+//
+// A removed broker receives no catalog, and the placement controller does not check for a removal yet. The check
+// runs beside the wait, because each unresponsive peer blocks it for Timings.Change.
+func (c *Cluster) awaitCatalogIndex(ctx context.Context, index uint64) error {
+	checkCtx, stopChecks := context.WithCancel(ctx)
+	var checks sync.WaitGroup
+	defer checks.Wait()
+	defer stopChecks()
+	checks.Go(func() {
+		for sleep.For(checkCtx, waitLogInterval) == nil {
+			c.stopIfRemoved(checkCtx)
+		}
+	})
+
 	logTicker := time.NewTicker(waitLogInterval)
 	defer logTicker.Stop()
 	for {
 		at, more := c.machine.appliedIndex()
 		if at >= index {
-			if err := c.awaitVerifiedCatalog(ctx); err != nil {
-				return err
-			}
-			return c.cfg.Book.markJoined()
+			return nil
 		}
 		select {
 		case <-more:
 		case <-logTicker.C:
 			c.cfg.Log.Info("waiting for the catalog", "index", at, "wanted", index)
-			// A removed broker receives no catalog, and the placement controller does not check its membership yet.
-			if _, _, err := c.registerOnce(ctx); errors.Is(err, ErrRemoved) {
-				c.fail(err)
-			}
 		case <-ctx.Done():
 			return fmt.Errorf("wait for the catalog (have %d of %d): %w", at, index, context.Cause(ctx))
 		}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -236,6 +237,37 @@ func TestJoinDuringBootstrapIsRetryable(t *testing.T) {
 		w.waitUntil("a leads the metadata group", func() error { return a.cluster.confirmCatalog(t.Context()) })
 		if _, err := a.cluster.admitBroker(t.Context(), joinRequest{Protocol: protocolVersion, Broker: b.cluster.cfg.Broker}); err == nil || isPermanent(err) {
 			t.Errorf("got %v, want a retryable error", err)
+		}
+	})
+}
+
+func TestRemovalCheckDoesNotDelayTheCatchUp(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		all := newTestCluster(t).bootstrap(2)
+		leader, starting := all[0].cluster, all[1].cluster
+		checking := make(chan struct{}, 1)
+		leader.cfg.Peer.HandleCall(methodJoin, func(ctx context.Context, _ string, _ json.RawMessage) (any, error) {
+			select {
+			case checking <- struct{}{}:
+			default:
+			}
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		const entries = 10
+		applied, _ := leader.machine.appliedIndex()
+		caughtUp := make(chan error)
+		go func() { caughtUp <- starting.catchUpCatalog(t.Context(), applied+entries) }()
+
+		<-checking
+		for range entries {
+			testkit.Must(t, leader.SetDraining(t.Context(), "b", false))
+		}
+		committed := time.Now()
+		testkit.Must(t, <-caughtUp)
+		if got := time.Since(committed); got > time.Second {
+			t.Errorf("catch up while a join request is unanswered: got a delay of %v, want at most 1s", got)
 		}
 	})
 }

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
@@ -181,14 +180,7 @@ func (s *placementController) checkMembership(ctx context.Context) {
 	case now.Sub(s.leaderlessSince) < c.cfg.Timings.Exchange:
 		return
 	}
-	if _, failures, err := c.registerOnce(ctx); isPermanent(err) {
-		var e *Error
-		if errors.As(err, &e) && e.Code == CodeRemoved {
-			c.fail(e)
-			return
-		}
-		c.cfg.Log.Error("the other brokers do not recognize this broker as a member", "error", err, "tried", failures)
-	}
+	c.stopIfRemoved(ctx)
 }
 
 // leaderUnresponsive reports whether the metadata leader has not contacted this broker for an exchange interval.

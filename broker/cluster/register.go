@@ -90,6 +90,17 @@ func (c *Cluster) registerOnce(ctx context.Context) (index uint64, failures []st
 	return 0, failures, err
 }
 
+// stopIfRemoved sends a join request, and stops this broker if the response shows that it was removed.
+func (c *Cluster) stopIfRemoved(ctx context.Context) {
+	_, failures, err := c.registerOnce(ctx)
+	switch {
+	case errors.Is(err, ErrRemoved):
+		c.fail(err)
+	case isPermanent(err):
+		c.cfg.Log.Error("the other brokers do not recognize this broker as a member", "error", err, "tried", failures)
+	}
+}
+
 // exchangeWithAddr exchanges status reports with the broker at addr. The reports contain peer addresses, so members can
 // find each other even after all of their addresses have changed.
 func (c *Cluster) exchangeWithAddr(ctx context.Context, addr string) {
