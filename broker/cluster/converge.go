@@ -122,7 +122,7 @@ func (c *Cluster) buildMembershipView(r *replica, st quorum.State) (membershipVi
 			s, ok := server(node)
 			return ok && c.peers.isUp(s)
 		},
-		caughtUp: r.group.CaughtUp,
+		progress: readProgress(members, r.group.CaughtUp),
 	}
 	if g.Leader == c.cfg.Self.Node && g.Term == st.Term {
 		v.reported = quorumMembers(g.Members) // A new leader or term leaves reported nil, which forces a report.

@@ -26,10 +26,26 @@ type membershipView struct {
 	server func(node string) (quorum.Server, bool)
 	// up reports whether a node is reachable.
 	up func(node string) bool
-	// caughtUp reports whether a server is close to the end of the leader's log, and the server's lag in entries.
-	caughtUp func(quorum.Server) (bool, uint64)
+	// progress has one reading for each member, so that all parts of a plan agree on which members have caught up.
+	progress map[quorum.Server]memberProgress
 	// crowded lists the other nodes whose replicas still deliver records to many subscribers.
 	crowded []string
+}
+
+// memberProgress is a member's position relative to the end of the leader's log.
+type memberProgress struct {
+	caughtUp bool
+	lag      uint64 // in entries
+}
+
+// readProgress calls caughtUp once for each member.
+func readProgress(members []quorum.Member, caughtUp func(quorum.Server) (bool, uint64)) map[quorum.Server]memberProgress {
+	progress := make(map[quorum.Server]memberProgress, len(members))
+	for _, m := range members {
+		ok, lag := caughtUp(m.Server)
+		progress[m.Server] = memberProgress{caughtUp: ok, lag: lag}
+	}
+	return progress
 }
 
 type stepKind int
@@ -95,9 +111,9 @@ func planAdd(v membershipView) step {
 			continue
 		}
 		if m, in := memberOf(v.members, s); in {
-			if ok, lag := v.caughtUp(s); !m.Voter && !ok {
+			if p := v.progress[s]; !m.Voter && !p.caughtUp {
 				if v.up(node) {
-					return cmp.Or(waiting, catchUpWait(s, lag))
+					return cmp.Or(waiting, catchUpWait(s, p.lag))
 				}
 				waiting = cmp.Or(waiting, step{stepWait, s, "the learner " + node + " is unreachable"})
 			}
@@ -113,25 +129,24 @@ func planAdd(v membershipView) step {
 }
 
 // planPromote promotes a desired voter that has caught up as a learner. It promotes none while another is reachable and
-// still catching up, so that the group has an intermediate number of voters only briefly.
+// still catching up, so that the group has an intermediate number of voters only briefly. planAdd reports the wait for
+// an unreachable learner.
 func planPromote(v membershipView) step {
-	var promotion, waiting step
+	var promotion step
 	for _, node := range v.desired.voters {
 		s, registered := v.server(node)
 		m, in := memberOf(v.members, s)
 		if !registered || !in || m.Voter {
 			continue
 		}
-		switch ok, lag := v.caughtUp(s); {
-		case ok:
+		switch p := v.progress[s]; {
+		case p.caughtUp:
 			promotion = cmp.Or(promotion, step{stepPromote, s, "it has caught up"})
 		case v.up(node):
-			return catchUpWait(s, lag)
-		default:
-			waiting = catchUpWait(s, lag)
+			return catchUpWait(s, p.lag)
 		}
 	}
-	return cmp.Or(promotion, waiting)
+	return promotion
 }
 
 func catchUpWait(s quorum.Server, lag uint64) step {
@@ -187,7 +202,7 @@ func planTransfer(v membershipView) step {
 	next := slices.Index(v.desired.voters, v.successor) + 1
 	for _, node := range slices.Concat(v.desired.voters[next:], v.desired.voters[:next]) {
 		s, _ := v.server(node)
-		if ok, _ := v.caughtUp(s); ok && s != v.self && v.up(node) {
+		if v.progress[s].caughtUp && s != v.self && v.up(node) {
 			return step{stepTransfer, s, "the leader must be removed as a voter"}
 		}
 	}
@@ -203,7 +218,7 @@ func countVotersWithout(v membershipView, excluded quorum.Server) (alive, need i
 			continue
 		}
 		voters++
-		if ok, _ := v.caughtUp(m.Server); m.Server == v.self || ok {
+		if m.Server == v.self || v.progress[m.Server].caughtUp {
 			alive++
 		}
 	}

@@ -103,16 +103,16 @@ func TestWaitNamesItsCause(t *testing.T) {
 	}
 }
 
-// After stepNone, the leader sleeps until the catalog changes.
-func TestLearnerThatFallsBehindDuringThePlanIsAwaited(t *testing.T) {
+// With two readings, the plan could end in stepNone, after which the leader sleeps until the catalog changes.
+func TestPlanUsesOneReadingOfALearnersLag(t *testing.T) {
 	for _, away := range []string{"", "b"} {
 		v, reads := tableView("a1", "a1 b1+", "", "a b", "", "a1 b1", away, ""), map[quorum.Server]int{}
-		v.caughtUp = func(s quorum.Server) (bool, uint64) {
+		v.progress = readProgress(v.members, func(s quorum.Server) (bool, uint64) {
 			reads[s]++
 			return reads[s] == 1, 0
-		}
-		if got := nextStep(v).brief(); got != "wait b1" {
-			t.Errorf("nextStep with %q unreachable: got %s, want wait b1", away, got)
+		})
+		if got := nextStep(v).brief(); got != "promote b1" {
+			t.Errorf("nextStep with %q unreachable: got %s, want promote b1", away, got)
 		}
 	}
 }
@@ -138,10 +138,10 @@ func tableView(self, members, reported, voters, learners, registered, away, behi
 		self: server(self), members: membersOf(members), reported: membersOf(members),
 		desired: desiredMembers{voters: strings.Fields(voters), learners: strings.Fields(learners)},
 		up:      func(node string) bool { return !slices.Contains(strings.Fields(away), node) },
-		caughtUp: func(s quorum.Server) (bool, uint64) {
+		progress: readProgress(membersOf(members), func(s quorum.Server) (bool, uint64) {
 			late := slices.Contains(strings.Fields(behind), s.Node+s.Instance)
 			return !late, map[bool]uint64{true: 9}[late]
-		},
+		}),
 		server: func(node string) (quorum.Server, bool) {
 			for f := range strings.FieldsSeq(registered) {
 				if f[:1] == node {
@@ -197,7 +197,7 @@ func checkConvergence(r *rand.Rand) error {
 		v := membershipView{
 			self: g.leader, members: slices.Clone(g.members), reported: slices.Clone(g.reported), desired: want, server: at,
 			up:       func(node string) bool { return !g.unreachable[node] },
-			caughtUp: func(s quorum.Server) (bool, uint64) { return g.caughtUp[s] && !g.unreachable[s.Node], 1 },
+			progress: readProgress(g.members, func(s quorum.Server) (bool, uint64) { return g.caughtUp[s] && !g.unreachable[s.Node], 1 }),
 		}
 		s := nextStep(v)
 		if s.kind == stepNone {

@@ -167,7 +167,7 @@ func (c *Cluster) checkMajorityWithout(s quorum.Server) error {
 	if err != nil {
 		return retryableError(CodeNoLeader, "list members of the metadata group: %v", err)
 	}
-	v := membershipView{self: c.cfg.Self, members: members, caughtUp: meta.CaughtUp}
+	v := membershipView{self: c.cfg.Self, members: members, progress: readProgress(members, meta.CaughtUp)}
 	if m, in := memberOf(members, s); !in || !m.Voter {
 		return nil
 	}
