@@ -74,7 +74,7 @@ func (c *Cluster) admitBroker(ctx context.Context, req joinRequest) (joinRespons
 		return joinResponse{}, permanentError(CodeForeign, "the data of broker %s belongs to cluster %s, but this is cluster %s: "+
 			"correct the join addresses, or start the broker with an empty data directory", self, req.Cluster, st.Cluster())
 	case st.WasRemoved(self.Node, self.Instance), req.Cluster != "" && (!known || registered.Instance != self.Instance):
-		return joinResponse{}, removedError(st, self)
+		return joinResponse{}, removedOrReplacedError(st, self)
 	}
 	cmd := catalog.RegisterBroker{Broker: req.Broker}
 	if known && registered.Instance != self.Instance {
@@ -91,7 +91,7 @@ func (c *Cluster) admitBroker(ctx context.Context, req joinRequest) (joinRespons
 	case err != nil:
 		return joinResponse{}, err
 	case errors.Is(r.Err, catalog.ErrRemoved):
-		return joinResponse{}, removedError(c.State(), self)
+		return joinResponse{}, removedOrReplacedError(c.State(), self)
 	case errors.Is(r.Err, catalog.ErrImporting), errors.Is(r.Err, catalog.ErrNodeTaken):
 		return joinResponse{}, retryableError(CodeBusy, "%v", r.Err) // both conditions are transient
 	case r.Err != nil:

@@ -237,7 +237,7 @@ func (c *Cluster) onCatalogChange(st *catalog.State) {
 		c.draining.Store(b.Instance == self.Instance && b.Draining)
 	}
 	if st.WasRemoved(self.Node, self.Instance) || ok && b.Instance != self.Instance && c.caughtUp.Load() {
-		c.fail(removedError(st, self))
+		c.fail(removedOrReplacedError(st, self))
 	}
 	if err := c.checkSupported(capability.Version(st.Finalized())); err != nil {
 		c.fail(err)
@@ -245,14 +245,15 @@ func (c *Cluster) onCatalogChange(st *catalog.State) {
 	c.catalogNotifier.Notify()
 }
 
-func removedError(st *catalog.State, self quorum.Server) error {
+// removedOrReplacedError is like removedError, but names the instance that replaced self if the catalog has one.
+func removedOrReplacedError(st *catalog.State, self quorum.Server) error {
 	if b, ok := st.Broker(self.Node); ok && b.Instance != self.Instance {
 		return permanentError(CodeRemoved, "broker %s is now registered in cluster %s with a different data directory (%s): delete this obsolete directory (%s) to rejoin", self.Node, st.Cluster(), b.Instance, self.Instance)
 	}
-	return removalError(self, st.Cluster())
+	return removedError(self, st.Cluster())
 }
 
-func removalError(self quorum.Server, cluster string) error {
+func removedError(self quorum.Server, cluster string) error {
 	return permanentError(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory or with cluster.rejoin",
 		self, cluster)
 }

@@ -147,7 +147,7 @@ func (c *Cluster) onExchange(_ context.Context, from string, body json.RawMessag
 		return nil, permanentError(CodeInvalid, "exchange: peer %s sent a status report as %s", from, r.Node)
 	}
 	if st := c.State(); st.WasRemoved(r.Node, r.Instance) {
-		return nil, removedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // tell the sender that it was removed
+		return nil, removedOrReplacedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // tell the sender that it was removed
 	}
 	c.peers.recordReport(&r)
 	return c.buildReport(), nil

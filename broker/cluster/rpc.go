@@ -119,7 +119,7 @@ func (c *Cluster) onRemoved(_ context.Context, _ string, body json.RawMessage) (
 	if req.Drained != nil {
 		drained = *req.Drained
 	}
-	c.leave(removalError(c.cfg.Self, req.Cluster), drained)
+	c.leave(removedError(c.cfg.Self, req.Cluster), drained)
 	return struct{}{}, nil
 }
 
