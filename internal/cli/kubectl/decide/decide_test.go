@@ -236,13 +236,17 @@ func TestHibernatingWithoutVolumesIsRefused(t *testing.T) {
 }
 
 func TestDrainProgressNamesAGroupWithoutALeader(t *testing.T) {
-	c := &admin.ClusterStatus{
-		Brokers: []admin.ClusterBroker{{Node: "a", Draining: true, Replicas: 1}},
-		Groups:  []admin.ClusterGroup{{Group: 0, Members: []admin.ClusterMember{{Node: "a"}}}},
-	}
-	const want = "a still has 1 replica; group 0 has no leader: check that a majority of its replicas is running"
-	if got, _, done := clusterops.DrainProgress(c, "a"); got != want || done {
-		t.Errorf("DrainProgress: got %q and done = %t, want %q and false", got, done, want)
+	for group, want := range map[uint32]string{
+		0: "a still has 1 replica; group 0 has no leader: check that a majority of its replicas is running",
+		1: "a still has 1 replica; group 1 has no leader: check that a majority of its replicas is running",
+	} {
+		c := &admin.ClusterStatus{
+			Brokers: []admin.ClusterBroker{{Node: "a", Draining: true, Replicas: 1}},
+			Groups:  []admin.ClusterGroup{{Group: group, Members: []admin.ClusterMember{{Node: "a"}}}},
+		}
+		if got, _, done := clusterops.DrainProgress(c, "a"); got != want || done {
+			t.Errorf("DrainProgress with group %d: got %q and done = %t, want %q and false", group, got, done, want)
+		}
 	}
 }
 
