@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/cputime"
 )
 
 const (
@@ -75,7 +76,7 @@ func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, 
 	all, ended := make(chan struct{}), make(chan error, 1)
 	var mu sync.Mutex // guards sum, seen and reordered
 	reordered := 0
-	before, _ := ownCPU()
+	before := cputime.Used().Seconds()
 	start := time.Now()
 	go func() {
 		defer stop()
@@ -106,7 +107,7 @@ func (s *session) drainGroup(ctx context.Context, c *client.Client) (_ *report, 
 	for info := (client.GroupInfo{Lag: 1}); err == nil && info.Lag > 0; {
 		info, err = c.Group(s.streams[0], consumeGroup).Describe(consuming, 0)
 	}
-	after, _ := ownCPU()
+	after := cputime.Used().Seconds()
 	m.idle, m.elapsed, m.clientCPU, m.delivered = m.begin, time.Since(start), after-before, sum.Expected
 	if err == nil {
 		m.end, err = s.target.usage(ctx, sampleEnd)

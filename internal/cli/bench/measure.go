@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"felix.dev/felix/internal/base/cputime"
 	"felix.dev/felix/internal/base/sleep"
 )
 
@@ -46,12 +47,12 @@ func (s *session) measure(ctx context.Context, work func(context.Context, time.D
 	}
 	s.progress.startPhase(s.p.Scenario, time.Duration(s.p.Duration), s.progressCount)
 	published, delivered := s.published(), s.delivered()
-	cpu, _ := ownCPU()
+	cpu := cputime.Used().Seconds()
 	s.clock.begin()
 	start := time.Now()
 	werr := work(ctx, time.Duration(s.p.Duration), perPublisher)
 	m.elapsed = time.Since(start)
-	after, _ := ownCPU()
+	after := cputime.Used().Seconds()
 	m.clientCPU = after - cpu
 	m.published, m.delivered = s.published()-published, s.delivered()-delivered
 	s.progress.endPhase()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/base/cputime"
 	"felix.dev/felix/internal/base/sleep"
 )
 
@@ -96,12 +97,12 @@ func (s *session) measureAfterRestart(ctx context.Context, work func(*session) e
 	if m.begin, err = s.target.usage(ctx, sampleRestart); err != nil {
 		return m, err
 	}
-	before, _ := ownCPU()
+	before := cputime.Used().Seconds()
 	start := time.UnixMicro(m.begin.RestartedAt) // use the broker's timestamp, because reconnecting clients delay this goroutine
 	if err := work(s); err != nil {
 		return m, err
 	}
-	after, _ := ownCPU()
+	after := cputime.Used().Seconds()
 	m.idle, m.elapsed, m.clientCPU, m.delivered = m.begin, time.Since(start), after-before, s.delivered()
 	m.end, err = s.target.usage(ctx, sampleEnd)
 	return m, err

@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+
+	"felix.dev/felix/internal/base/cputime"
 )
 
 // usage is a process's cumulative CPU usage and current memory usage.
@@ -35,7 +37,7 @@ func ownUsage() usage {
 		Heap: m.HeapInuse, Stacks: m.StackInuse, Mallocs: m.Mallocs, GCs: m.NumGC,
 		Goroutines: runtime.NumGoroutine(), Descriptors: countDescriptors("self"),
 	}
-	u.CPU, u.Switches = ownCPU()
+	u.CPU, u.Switches = cputime.Used().Seconds(), ownContextSwitches()
 	u.RSS, u.PeakRSS = readRSS("self")
 	return u
 }

@@ -2,5 +2,5 @@
 
 package bench
 
-// ownCPU returns zeros on this platform.
-func ownCPU() (cpu float64, switches int64) { return 0, 0 }
+// ownContextSwitches returns 0 on this platform.
+func ownContextSwitches() int64 { return 0 }
