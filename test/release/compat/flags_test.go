@@ -22,7 +22,12 @@ import (
 
 // flagProbe describes how to reach a program's flag definitions. Reading them directly makes the check independent
 // of the help text, and includes hidden flags, aliases and defaults.
-type flagProbe struct{ Program, Dir, ReleasedDir, Call string }
+type flagProbe struct {
+	Program   string
+	Dir       string
+	FormerDir string // the package's directory before 0.5.0
+	Call      string
+}
 
 var flagProbes = []flagProbe{
 	{"felix", "internal/cli/felix", "cmd/felix/internal/cli", `probeCommand("felix", newRoot(Env{Stdout: os.Stdout}))`},
@@ -44,10 +49,14 @@ func TestFlags(t *testing.T) {
 	for _, p := range flagProbes {
 		t.Run(p.Program, func(t *testing.T) {
 			after := strings.Split(p.run(t, current, p.Dir, p.source(t, tmpl, p.Dir)), "\n")
-			source := p.source(t, tmpl, p.ReleasedDir)
 			forEachRelease(t, func(t *testing.T, released *build) {
+				dir := p.Dir
+				if released.hasDir(p.FormerDir) {
+					dir = p.FormerDir
+				}
+				source := p.source(t, tmpl, dir)
 				before, err := release.Cached(released.commit, fmt.Sprintf("flags-%.8x", sha256.Sum256(source)), func(path string) error {
-					return os.WriteFile(path, []byte(p.run(t, released, p.ReleasedDir, source)), 0o644)
+					return os.WriteFile(path, []byte(p.run(t, released, dir, source)), 0o644)
 				})
 				testkit.Must(t, err)
 				promised := strings.Split(string(testkit.ReadFile(t, before)), "\n")

@@ -3,106 +3,16 @@
 package compat
 
 import (
-	"bytes"
-	"crypto/sha256"
-	"errors"
-	"fmt"
-	"go/token"
 	"go/types"
 	"maps"
-	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/exp/apidiff"
-	"golang.org/x/tools/go/gcexportdata"
-	"golang.org/x/tools/go/packages"
-
-	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/test/release/release"
 )
-
-// packageSet maps a directory of the module to its package.
-type packageSet map[string]*types.Package
-
-func (b *build) packagePatterns() []string {
-	patterns := []string{"./api/...", "./broker/...", "./client/...", "./controllers/..."}
-	if b == current {
-		patterns = append(patterns, "./internal/...") // the settings, and the targets of movedTo
-	} else {
-		patterns = append(patterns, "./"+releasedSettings)
-	}
-	if _, err := os.Stat(filepath.Join(b.dir, "felixtest")); err == nil { // not every release has it
-		patterns = append(patterns, "./felixtest")
-	}
-	return patterns
-}
-
-func (b *build) compileTypes(files *token.FileSet) (all []*types.Package, _ error) {
-	compiling.Lock()
-	defer compiling.Unlock()
-	cfg := &packages.Config{Mode: packages.NeedName | packages.NeedTypes, Fset: files, Dir: b.dir, Env: append(os.Environ(), release.BuildEnv...)}
-	loaded, err := packages.Load(cfg, b.packagePatterns()...)
-	for _, p := range loaded {
-		for _, e := range p.Errors {
-			err = errors.Join(err, fmt.Errorf("load %s: %w", b.dir, e))
-		}
-		all = append(all, p.Types)
-	}
-	return all, err
-}
-
-// cachedTypes is like compileTypes, but compiles a release only once.
-func (b *build) cachedTypes(files *token.FileSet) ([]*types.Package, error) {
-	name := fmt.Sprintf("api-%s-%.8x", release.Toolchain, sha256.Sum256(fmt.Append(nil, b.packagePatterns())))
-	file, err := release.Cached(b.commit, name, func(file string) error {
-		all, err := b.compileTypes(files)
-		if err != nil {
-			return err
-		}
-		var bundle bytes.Buffer
-		if err := gcexportdata.WriteBundle(&bundle, files, all); err != nil {
-			return err
-		}
-		return os.WriteFile(file, bundle.Bytes(), 0o644)
-	})
-	if err != nil {
-		return nil, err
-	}
-	bundle, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-	return gcexportdata.ReadBundle(bytes.NewReader(bundle), files, map[string]*types.Package{})
-}
-
-func loadPackages(b *build) (packageSet, error) {
-	load := b.cachedTypes
-	if b == current {
-		load = b.compileTypes
-	}
-	all, err := load(token.NewFileSet())
-	if err != nil {
-		return nil, err
-	}
-	set := packageSet{}
-	for _, p := range all {
-		set[strings.TrimPrefix(p.Path(), module+"/")] = p
-	}
-	return set, nil
-}
-
-// packageSet returns the type information of the build's public packages. It loads them on first use.
-func (b *build) packageSet(t *testing.T) packageSet {
-	t.Helper()
-	b.loadOnce.Do(func() { b.packages, b.loadErr = loadPackages(b) })
-	testkit.Must(t, b.loadErr)
-	return b.packages
-}
 
 func TestGoAPI(t *testing.T) {
 	t.Parallel()

@@ -11,13 +11,17 @@ import (
 	"testing"
 )
 
-const releasedSettings = "cmd/felix/internal/settings"
+// The package of the context file, and its directory before 0.5.0.
+const (
+	settingsDir       = "internal/cli/settings"
+	formerSettingsDir = "cmd/felix/internal/settings"
+)
 
 func TestConfigurationKeys(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released *build) {
 		keys := func(set packageSet) []string {
-			settings := cmp.Or(set["internal/cli/settings"], set[releasedSettings])
+			settings := cmp.Or(set[settingsDir], set[formerSettingsDir])
 			return slices.Concat(keysOf(set["broker"], "Config"), keysOf(settings, "ContextFile"))
 		}
 		before, after := released.packageSet(t), current.packageSet(t)
