@@ -47,6 +47,9 @@ func ReadDSN(path string) (string, error) {
 
 // parseDSN parses a connection string. Its errors never include the string, which may contain a password.
 func parseDSN(dsn string) (*pgxpool.Config, error) {
+	if err := checkDriverFiles(dsn); err != nil {
+		return nil, err
+	}
 	cfg, err := pgxpool.ParseConfig(dsn)
 	if err != nil {
 		// Do not return err, because pgx quotes the connection string in it. The cause of a TLS error is safe to
@@ -60,5 +63,6 @@ func parseDSN(dsn string) (*pgxpool.Config, error) {
 		cfg.ConnConfig.RuntimeParams["application_name"] = "felix"
 	}
 	cfg.ConnConfig.ConnectTimeout = cmp.Or(cfg.ConnConfig.ConnectTimeout, connectTimeout)
+	limitDriverOptions(cfg.ConnConfig)
 	return cfg, applyLibpqOptions(cfg.ConnConfig)
 }

@@ -3,6 +3,7 @@ package pglog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -91,6 +92,9 @@ func (c *Config) newPool(src dsnSource, log *slog.Logger, onTimeout func()) (*po
 	cfg, err := src.config()
 	if err != nil {
 		return nil, err
+	}
+	if cfg.HealthCheckPeriod <= 0 {
+		return nil, errors.New("pglog: the connection string's pool_health_check_period must be positive")
 	}
 	cfg.MaxConns = int32(c.MaxConns)
 	cfg.MinConns, cfg.MinIdleConns = 0, 0

@@ -15,6 +15,10 @@ import (
 // errTLSSettings wraps the reason why a connection string's TLS settings are unusable. The reason can name a file.
 var errTLSSettings = errors.New("pglog: TLS settings of the connection string (sslmode, sslrootcert, sslcert, sslkey)")
 
+// errHostCheck means that sslmode=verify-ca has only the system's roots, and the certificate names another host.
+var errHostCheck = errors.New("the server's certificate is for another host, which sslmode=verify-ca accepts only from a configured CA: " +
+	"set sslrootcert or supply ca.crt, or connect to a host that the certificate names")
+
 // loginFailures describes the SQLSTATE codes of a rejected connection. The server's own messages quote the settings.
 var loginFailures = map[string]string{
 	"28P01":        "password authentication failed",
@@ -58,7 +62,9 @@ func connectionFailure(err error) string {
 		return cmp.Or(loginFailures[state], "the server rejected it") + " (SQLSTATE " + state + ")"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return "the server's certificate is signed by an unknown authority"
-	case errors.As(err, new(*tls.CertificateVerificationError)):
+	case errors.Is(err, errHostCheck):
+		return errHostCheck.Error()
+	case errors.As(err, new(*tls.CertificateVerificationError)), errors.As(err, new(x509.CertificateInvalidError)):
 		return "the server's certificate has expired or is not valid for the host"
 	case errors.As(err, new(*net.DNSError)):
 		return "the host name cannot be resolved"

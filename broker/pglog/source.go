@@ -58,15 +58,19 @@ func readSource(path string) (dsnSource, error) {
 // config parses the connection string. The CA bundle is used if sslmode verifies the server and sslrootcert is unset.
 func (s dsnSource) config() (*pgxpool.Config, error) {
 	cfg, err := parseDSN(s.dsn)
-	if err != nil || s.ca == "" {
-		return cfg, err
+	if err != nil {
+		return nil, err
 	}
 	hosts := []*tls.Config{cfg.ConnConfig.TLSConfig}
 	for _, f := range cfg.ConnConfig.Fallbacks {
 		hosts = append(hosts, f.TLSConfig)
 	}
 	for _, c := range hosts {
-		if c == nil || c.RootCAs != nil || c.InsecureSkipVerify && c.VerifyPeerCertificate == nil && c.VerifyConnection == nil {
+		if !usesSystemRoots(c) {
+			continue
+		}
+		if s.ca == "" {
+			explainHostCheck(c)
 			continue
 		}
 		c.RootCAs = x509.NewCertPool()
@@ -75,4 +79,28 @@ func (s dsnSource) config() (*pgxpool.Config, error) {
 		}
 	}
 	return cfg, nil
+}
+
+// usesSystemRoots reports whether c verifies the server without having roots of its own. c is nil for no TLS.
+func usesSystemRoots(c *tls.Config) bool {
+	if c == nil || c.RootCAs != nil {
+		return false
+	}
+	return !c.InsecureSkipVerify || c.VerifyPeerCertificate != nil || c.VerifyConnection != nil
+}
+
+// explainHostCheck adds the remedy to the error of sslmode=verify-ca for another host's certificate. With the system's
+// roots, pgx checks the host name in that mode too, because anyone can obtain a certificate from a public CA.
+func explainHostCheck(c *tls.Config) {
+	verify := c.VerifyPeerCertificate
+	if verify == nil {
+		return
+	}
+	c.VerifyPeerCertificate = func(certs [][]byte, chains [][]*x509.Certificate) error { //nolint:gosec // pgx resumes no sessions
+		err := verify(certs, chains)
+		if wrongHost, ok := errors.AsType[x509.HostnameError](err); ok {
+			return fmt.Errorf("%w (%w)", errHostCheck, wrongHost)
+		}
+		return err
+	}
 }

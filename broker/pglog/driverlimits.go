@@ -1,0 +1,81 @@
+package pglog
+
+import (
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+)
+
+const (
+	// maxCachedStatements limits pgx's caches, which it allocates at their full size for each connection. A broker uses
+	// far fewer statements.
+	maxCachedStatements = 4096
+	// maxDriverFileBytes limits the files that pgx reads into memory while it parses a connection string.
+	maxDriverFileBytes = 64 << 20
+)
+
+// limitDriverOptions lowers the options that cost memory or compatibility and give a broker nothing.
+func limitDriverOptions(cfg *pgx.ConnConfig) {
+	cfg.StatementCacheCapacity = min(cfg.StatementCacheCapacity, maxCachedStatements)
+	cfg.DescriptionCacheCapacity = min(cfg.DescriptionCacheCapacity, maxCachedStatements)
+	// Protocol 3.2 only adds longer cancel keys. pgx rejects a proxy that declines it by naming just a minor version.
+	if cfg.MinProtocolVersion == "3.0" {
+		cfg.MaxProtocolVersion = "3.0"
+	}
+}
+
+// driverFiles lists the parameters whose file pgx stores in memory, and the environment variables that supply their defaults.
+var driverFiles = []struct{ name, variable string }{
+	{"sslrootcert", "PGSSLROOTCERT"},
+	{"sslcert", "PGSSLCERT"},
+	{"sslkey", "PGSSLKEY"},
+	{"passfile", "PGPASSFILE"},
+}
+
+var (
+	keywordPattern = regexp.MustCompile(`(?s)([^\s=]+)\s*=\s*(?:'((?:\\.|[^\\'])*)'|((?:\\.|[^\\\s])*))`)
+	escapePattern  = regexp.MustCompile(`(?s)\\(.)`)
+)
+
+// parametersOf returns the named parameters of a connection string. pgx has no way to list them without reading the
+// files that they name. The result is incomplete for a malformed string, which pgx then rejects.
+func parametersOf(dsn string) map[string]string {
+	parameters := map[string]string{}
+	if !strings.HasPrefix(dsn, "postgres://") && !strings.HasPrefix(dsn, "postgresql://") {
+		for _, match := range keywordPattern.FindAllStringSubmatch(dsn, -1) {
+			parameters[match[1]] = escapePattern.ReplaceAllString(match[2]+match[3], "$1")
+		}
+		return parameters
+	}
+	_, query, _ := strings.Cut(dsn, "?")
+	values, _ := url.ParseQuery(strings.ReplaceAll(query, "+", "%2B")) // libpq does not read + as a space
+	for name, list := range values {
+		parameters[name] = list[len(list)-1]
+	}
+	return parameters
+}
+
+// checkDriverFiles rejects a connection string that would make pgx read an endless or huge file. It leaves other
+// problems, such as a missing file, to pgx.
+func checkDriverFiles(dsn string) error {
+	parameters := parametersOf(dsn)
+	for _, file := range driverFiles {
+		path, ok := parameters[file.name]
+		if !ok {
+			path = os.Getenv(file.variable)
+		}
+		info, err := os.Stat(path) //nolint:gosec // the administrator chooses the file
+		if err != nil || path == os.DevNull {
+			continue
+		}
+		if info.Mode()&fs.ModeDevice != 0 || info.Size() > maxDriverFileBytes {
+			return fmt.Errorf("pglog: the connection string's %s names a device or a file above 64 MiB", file.name)
+		}
+	}
+	return nil
+}
