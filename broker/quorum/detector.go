@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"math"
-	"reflect"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -186,15 +185,4 @@ func (g *Group) setRole(r role, grace time.Duration) {
 		storeTimeouts(g.raft, want, t.backstop())
 	}
 	d.role, d.timeouts = r, want
-}
-
-// storeTimeouts replaces timeouts in raft's private configuration, which raft loads atomically for each use. Its API
-// cannot change the lease, or set it above the heartbeat timeout. raft serves no reads under the lease, so a longer
-// lease is safe. Calls must not overlap with each other or with ReloadConfig.
-func storeTimeouts(r *raft.Raft, timeouts raftTimeouts, lease time.Duration) {
-	conf := (*atomic.Value)(reflect.ValueOf(r).Elem().FieldByName("conf").Addr().UnsafePointer())
-	if c, ok := conf.Load().(raft.Config); ok {
-		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = timeouts.heartbeat, timeouts.election, lease
-		conf.Store(c)
-	}
 }

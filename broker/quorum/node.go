@@ -81,6 +81,9 @@ func NewNode(cfg NodeConfig) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	if err := checkRaftLibrary(); err != nil {
+		return nil, err
+	}
 	log := cfg.WAL
 	n := newNode(cfg, cfg.Peer, func(key string) (entryStore, error) { return log.Entries(key) })
 	if err := n.start(); err != nil {

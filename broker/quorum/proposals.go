@@ -3,7 +3,6 @@ package quorum
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -75,16 +74,6 @@ func (q *proposals) idle() bool {
 func (q *proposals) bindToShutdown(f raft.ApplyFuture) raft.ApplyFuture {
 	setShutdownCh(f, q.g.raftStopped)
 	return f
-}
-
-func setShutdownCh(f raft.Future, ended chan struct{}) {
-	v := reflect.ValueOf(f)
-	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
-		return // f is an error future, which is already complete
-	}
-	if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() && field.Type() == reflect.TypeOf(ended) {
-		field.Set(reflect.ValueOf(ended))
-	}
 }
 
 // loop completes the proposals as raft resolves their futures, in log order.
