@@ -3,6 +3,7 @@ package metrics
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -60,10 +61,13 @@ func New(reg prometheus.Registerer) (*Metrics, error) {
 	return m, nil
 }
 
+// validLabel replaces invalid UTF-8, for which WithLabelValues panics.
+func validLabel(value string) string { return strings.ToValidUTF8(value, "\uFFFD") }
+
 // SetBuild sets the labels of felix_build_info.
 func (m *Metrics) SetBuild(version, revision, goVersion string) {
 	m.build.Reset()
-	m.build.WithLabelValues(version, revision, goVersion).Set(1)
+	m.build.WithLabelValues(validLabel(version), validLabel(revision), validLabel(goVersion)).Set(1)
 }
 
 // Collect registers a collector that reads src at each scrape.
