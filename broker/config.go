@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"time"
 
@@ -255,6 +256,7 @@ func (c *Config) setDefaults() {
 	}
 	c.Auth.Kubernetes = c.Auth.Kubernetes.withDefaults()
 	c.Relay = c.Relay.withDefaults(c)
+	capDurations(reflect.ValueOf(c))
 	if c.Volume == nil {
 		c.Volume = vfs.OS
 	}
