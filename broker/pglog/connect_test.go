@@ -43,7 +43,9 @@ func startLoginServer(t *testing.T, cert tls.Certificate) string {
 			tasks.Go(func() { acceptLogin(conn, cert) })
 		}
 	})
-	return fmt.Sprintf("user=felix port=%d ", l.Addr().(*net.TCPAddr).Port)
+	_, port, err := net.SplitHostPort(l.Addr().String())
+	testkit.Must(t, err)
+	return "user=felix port=" + port + " "
 }
 
 func acceptLogin(conn net.Conn, cert tls.Certificate) {
