@@ -125,7 +125,7 @@ func TestDSNSwitchedToAnotherDatabase(t *testing.T) {
 	exec(t, connect(t, shared.DSN()), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1", d.name)
 	moved := &database{t: t, server: shared, name: d.name + "_moved", file: d.file}
 	testkit.Eventually(t, "a copy", func() bool {
-		_, err := connect(t, shared.DSN()).Exec(bounded(t), "CREATE DATABASE "+moved.name+" TEMPLATE "+d.name+" STRATEGY file_copy")
+		_, err := connect(t, shared.DSN()).Exec(bounded(t), "CREATE DATABASE "+moved.name+" TEMPLATE "+d.name)
 		if err != nil {
 			exec(t, connect(t, shared.DSN()), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1", d.name)
 		}

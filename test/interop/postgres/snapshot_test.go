@@ -108,6 +108,9 @@ func TestAppendsBesideAnOldSnapshot(t *testing.T) {
 func TestPlansOfAnEmptyTable(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
+	if majorVersion(t, c) < 15 {
+		t.Skip("PostgreSQL 14 cannot flush its statistics on request")
+	}
 	exec(t, c, "ALTER TABLE felix.records SET (autovacuum_enabled = off)")
 	b := startBroker(t)
 	b.create(d)
