@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # suite: long busy 75 The tests that `make test` skips or shortens
-# suite: race busy 70 Unit tests, and selected simulations, with the race detector
+# suite: race busy 70 The data path's unit tests and selected simulations, with the race detector
 # suite: tcp waits 15 The client and fault tests over TCP
 # suite: s3 waits 10 Backups against SeaweedFS
 set -euo pipefail
@@ -24,8 +24,10 @@ race)
 		# Wall-clock limits and the soak's larger cases do not allow for the race detector.
 		FELIX_SOAK='' hack/test.sh -count=1 -parallel 4 -timeout 180m ./... "$@"
 	else
+		# The soak races the other packages. Most of their cost is a second compilation of the Kubernetes libraries.
+		data_path=(./broker/... ./client/... ./internal/base/... ./internal/transport/...)
 		# A package has one thread, on which a simulation would starve a real-time test.
-		FELIX_RACE_PASS=1 FELIX_DEFERRED_TESTS='' hack/test.sh -short -count=1 -parallel 1 -timeout 30m ./... "$@"
+		FELIX_RACE_PASS=1 FELIX_DEFERRED_TESTS='' hack/test.sh -short -count=1 -parallel 1 -timeout 30m "${data_path[@]}" "$@"
 	fi
 	;;
 tcp)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# suite: postgres waits 25 PostgreSQL streams against a real server, with the race detector
+# suite: postgres waits 25 PostgreSQL streams against a real server
 # suite: postgres-oldest soak 25 The postgres suite against the oldest supported version of PostgreSQL
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
@@ -18,6 +18,8 @@ if [ -z "${FELIX_OLDEST_POSTGRES_BIN:-}" ]; then
 fi
 if [ "$SUITE" = postgres-oldest ]; then
 	export FELIX_POSTGRES_BIN=${FELIX_OLDEST_POSTGRES_BIN:?install micromamba, or set it to the programs of PostgreSQL 14}
-	export SUITE=postgres RACE=${RACE:-0}
+	export SUITE=postgres
+elif [ -n "${FELIX_SOAK:-}" ]; then
+	: "${RACE:=1}"
 fi
-hack/test.sh -count=1 -timeout 20m ./test/interop/postgres "$@"
+RACE=${RACE:-0} hack/test.sh -count=1 -timeout 20m ./test/interop/postgres "$@"
