@@ -38,6 +38,7 @@ updates:
     groups:
       tools:
         patterns: ["*"]
+        exclude-patterns: [playwright-core]
 
   - package-ecosystem: github-actions
     directories: [/, /.github/actions/setup-go]
