@@ -190,7 +190,12 @@ func TestRejectsFilesThatWouldExhaustMemory(t *testing.T) {
 	large := filepath.Join(t.TempDir(), "large file")
 	testkit.Must(t, os.WriteFile(large, nil, 0o600))
 	testkit.Must(t, os.Truncate(large, maxDriverFileBytes+1))
+	services := filepath.Join(t.TempDir(), "services")
+	testkit.Must(t, os.WriteFile(services, []byte("[shop]\nsslrootcert="+large+"\n"), 0o600))
 	for _, tt := range []struct{ dsn, env, want string }{
+		{dsn: "service=shop servicefile='" + services + "'", want: "sslrootcert"},
+		{dsn: "service=shop sslrootcert=system servicefile='" + services + "'"},
+		{dsn: "postgres://ann:p?w@db/shop?sslrootcert= " + strings.ReplaceAll(large, " ", "%20"), want: "sslrootcert"},
 		{dsn: "host=db sslrootcert = '" + large + "'", want: "sslrootcert"},
 		{dsn: "postgres://db/shop?sslcert=a&sslkey=" + strings.ReplaceAll(large, " ", "%20"), want: "sslkey"},
 		{dsn: "host=db passfile=/dev/zero", want: "passfile"},

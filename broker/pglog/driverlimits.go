@@ -1,13 +1,16 @@
 package pglog
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"net/url"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 
+	"github.com/jackc/pgservicefile"
 	"github.com/jackc/pgx/v5"
 )
 
@@ -38,36 +41,61 @@ var driverFiles = []struct{ name, variable string }{
 }
 
 var (
-	keywordPattern = regexp.MustCompile(`(?s)([^\s=]+)\s*=\s*(?:'((?:\\.|[^\\'])*)'|((?:\\.|[^\\\s])*))`)
+	keywordPattern = regexp.MustCompile(`(?s)([^\s\v=]+)[\s\v]*=[\s\v]*(?:'((?:\\.|[^\\'])*)'|((?:\\.|[^\\\s\v])*))`)
 	escapePattern  = regexp.MustCompile(`(?s)\\(.)`)
+	// urlPattern captures a URL's query. Like libpq, it allows a question mark in the password and between brackets.
+	urlPattern = regexp.MustCompile(`(?s)^postgres(?:ql)?://(?:[^@/]*@)?(?:(?:\[[^\]]*\])?[^/?,]*,)*(?:\[[^\]]*\])?[^?]*\??(.*)`)
 )
 
 // parametersOf returns the named parameters of a connection string. pgx has no way to list them without reading the
 // files that they name. The result is incomplete for a malformed string, which pgx then rejects.
 func parametersOf(dsn string) map[string]string {
 	parameters := map[string]string{}
-	if !strings.HasPrefix(dsn, "postgres://") && !strings.HasPrefix(dsn, "postgresql://") {
+	asURL := urlPattern.FindStringSubmatch(dsn)
+	if asURL == nil {
 		for _, match := range keywordPattern.FindAllStringSubmatch(dsn, -1) {
 			parameters[match[1]] = escapePattern.ReplaceAllString(match[2]+match[3], "$1")
 		}
 		return parameters
 	}
-	_, query, _ := strings.Cut(dsn, "?")
-	values, _ := url.ParseQuery(strings.ReplaceAll(query, "+", "%2B")) // libpq does not read + as a space
-	for name, list := range values {
-		parameters[name] = list[len(list)-1]
+	decode := func(text string) string {
+		decoded, _ := url.PathUnescape(strings.Trim(text, " ")) // libpq does not read + as a space
+		return decoded
+	}
+	for pair := range strings.SplitSeq(asURL[1], "&") {
+		name, value, _ := strings.Cut(pair, "=")
+		parameters[decode(name)] = decode(value)
 	}
 	return parameters
+}
+
+// serviceParameters returns the parameters of the service that a connection string selects, or nil if there is none.
+func serviceParameters(parameters map[string]string) map[string]string {
+	name := cmp.Or(parameters["service"], os.Getenv("PGSERVICE"))
+	if name == "" {
+		return nil
+	}
+	home, _ := os.UserHomeDir()
+	file, err := pgservicefile.ReadServicefile(cmp.Or(parameters["servicefile"], os.Getenv("PGSERVICEFILE"), filepath.Join(home, ".pg_service.conf")))
+	if err != nil {
+		return nil
+	}
+	service, err := file.GetService(name)
+	if err != nil {
+		return nil
+	}
+	return service.Settings
 }
 
 // checkDriverFiles rejects a connection string that would make pgx read an endless or huge file. It leaves other
 // problems, such as a missing file, to pgx.
 func checkDriverFiles(dsn string) error {
 	parameters := parametersOf(dsn)
+	service := serviceParameters(parameters)
 	for _, file := range driverFiles {
 		path, ok := parameters[file.name]
 		if !ok {
-			path = os.Getenv(file.variable)
+			path = cmp.Or(service[file.name], os.Getenv(file.variable))
 		}
 		info, err := os.Stat(path) //nolint:gosec // the administrator chooses the file
 		if err != nil || path == os.DevNull {
