@@ -46,7 +46,7 @@ func (c *growthCollector) Collect(out chan<- prometheus.Metric) {
 		streamStateDesc: largestOwners(g.Streams, maxStateOwners), tenantStateDesc: largestOwners(g.Tenants, maxStateOwners),
 	} {
 		for label, n := range sizes {
-			out <- constMetric(desc, prometheus.GaugeValue, float64(n), []string{label})
+			out <- constMetric(desc, prometheus.GaugeValue, float64(n), []string{validLabel(label)})
 		}
 	}
 }

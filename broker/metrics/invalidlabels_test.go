@@ -1,14 +1,12 @@
 package metrics
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-func TestInvalidUTF8InLabelsDoesNotPanic(t *testing.T) {
+func TestInvalidUTF8InLabelsIsReplaced(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	m, err := New(registry)
 	if err != nil {
@@ -18,7 +16,21 @@ func TestInvalidUTF8InLabelsDoesNotPanic(t *testing.T) {
 	if err := m.CollectGrowth(func() Growth { return Growth{Tenants: map[string]int64{"\xff": 1}} }); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := registry.Gather(); strings.Contains(fmt.Sprint(err), "panic") {
-		t.Errorf("gather metrics: got %v, want no panic", err)
+	families, err := registry.Gather()
+	if err != nil {
+		t.Fatalf("gather metrics: got %v, want no error", err)
+	}
+	replaced := 0
+	for _, family := range families {
+		for _, series := range family.GetMetric() {
+			for _, label := range series.GetLabel() {
+				if label.GetValue() == "\uFFFD" {
+					replaced++
+				}
+			}
+		}
+	}
+	if replaced != 4 {
+		t.Errorf("labels with a replacement character: got %d, want three of the build and one of the tenant", replaced)
 	}
 }

@@ -49,7 +49,7 @@ func TestExtremeSettingsDoNotCrash(t *testing.T) {
 			}
 			n.Kill()
 			for _, value := range extremeValues {
-				if number, ok := value.(int64); ok && number > 0 {
+				if _, isNumber := value.(int64); isNumber {
 					tryExtremeValue(t, mode, "", value)
 				}
 				for _, s := range settingsOf("", reflect.ValueOf(&n.Config).Elem()) {
@@ -81,7 +81,8 @@ func tryExtremeValue(t *testing.T, mode, key string, value any) {
 				}
 			}
 		}
-		if key == "" && value != int64(1) { // generous limits must not stop a broker from working
+		number, _ := value.(int64)
+		if key == "" && number > 1 { // generous limits must not stop a broker from working
 			n.Start()
 			if err := exerciseNode(t, c, n, testkit.Timeout); err != nil {
 				t.Errorf("use a broker with every limit at %d: got %v, want no error", value, err)
