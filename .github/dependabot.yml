@@ -3,8 +3,7 @@ version: 2
 
 updates:
   - package-ecosystem: gomod
-    # These modules must agree on the versions that they share, so one pull request updates them together.
-    directories: [/, /hack/k8s, /test/bench/peers]
+    directories: [/, /test/bench/peers] # the second module imports the first
     schedule:
       interval: weekly
     groups:
@@ -20,6 +19,8 @@ updates:
         update-types: [version-update:semver-minor]
       - dependency-name: sigs.k8s.io/controller-runtime
         update-types: [version-update:semver-minor]
+      - dependency-name: github.com/nats-io/*
+      - dependency-name: github.com/centrifugal/*
 
   - package-ecosystem: gomod
     directories: [/hack/tools, /hack/kubetools, /hack/charttools, /hack/image, /test/interop/kafka/clients/sarama]
@@ -30,6 +31,9 @@ updates:
     groups:
       tools:
         patterns: ["*"]
+    ignore:
+      - dependency-name: k8s.io/*
+        update-types: [version-update:semver-minor]
 
   - package-ecosystem: npm
     directory: /test/interop/browser
@@ -38,7 +42,7 @@ updates:
     groups:
       tools:
         patterns: ["*"]
-        exclude-patterns: [playwright-core]
+        exclude-patterns: [eslint, playwright-core, typescript] # held back, so each gets its own pull request
 
   - package-ecosystem: github-actions
     directories: [/, /.github/actions/setup-go]

@@ -28,7 +28,7 @@ if [ ! -e "$prefix/.complete" ]; then
 	echo "installing ${packages[*]} from conda-forge" >&2
 	rm -rf "$prefix"
 	if ! micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "${packages[@]}" >&2; then
-		echo "could not install $1; building it from source" >&2
+		echo "could not install $1 from conda-forge" >&2
 		exit 1
 	fi
 	touch "$prefix/.complete"

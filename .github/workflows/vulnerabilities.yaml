@@ -3,7 +3,7 @@ name: Vulnerabilities
 
 on:
   push:
-    branches: ["**"]
+    branches: [main]
   pull_request:
   schedule:
     - cron: "43 5 * * *"

@@ -14,6 +14,9 @@ const oldestVersion = 14
 // The suite postgres-oldest runs all other tests against the same version.
 func TestOldestSupportedVersion(t *testing.T) {
 	bin := os.Getenv("FELIX_OLDEST_POSTGRES_BIN")
+	if bin == "" && os.Getenv("CI") != "" {
+		t.Fatal("FELIX_OLDEST_POSTGRES_BIN: got nothing, want the programs of PostgreSQL 14; install micromamba, or set it")
+	}
 	if bin == "" {
 		t.Skip("FELIX_OLDEST_POSTGRES_BIN is unset; make suite NAME=postgres sets it if micromamba is installed")
 	}

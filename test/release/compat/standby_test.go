@@ -74,7 +74,7 @@ func TestStandbys(t *testing.T) {
 // promotion there may be a drill, so no mirror may make its source read-only.
 func TestMirrorOfReleasedBrokers(t *testing.T) {
 	t.Parallel()
-	forEach(t, releases[3:4], func(t *testing.T, released *build) {
+	forEach(t, releasesFrom(8)[:1], func(t *testing.T, released *build) {
 		east, west := newCluster(t, released, 1), newCluster(t, released, 1)
 		east.startAll(t, released)
 		west.startAll(t, released)

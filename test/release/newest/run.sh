@@ -13,6 +13,10 @@ modfile=-modfile=$work/go.mod
 
 # Without -t, the broker that the tests start keeps the pinned versions of the modules that only it uses.
 go get "$modfile" -u ./client ./client/otelfelix
+# The go command selects its toolchain by the real go.mod, but the upgrades may require a newer one.
+required=go$(sed -n 's/^go //p' "$work/go.mod")
+installed=$(go env GOVERSION)
+[ "$(printf '%s\n' "$required" "$installed" | sort -V | tail -n 1)" = "$installed" ] || export GOTOOLCHAIN=$required
 go mod tidy "$modfile"
 echo "changes to go.mod:"
 diff go.mod "$work/go.mod" | grep '^>' || echo "none"
