@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"strconv"
+	"testing"
 )
 
 // Cases returns the number of random cases to run: the soak argument if FELIX_SOAK is set, otherwise the usual one.
@@ -12,6 +13,14 @@ func Cases[N ~int | ~uint64](usual, soak N) N {
 		return soak
 	}
 	return usual
+}
+
+// SoakOnly skips a test unless FELIX_SOAK is set. Use it only if another test checks the same behaviour in CI.
+func SoakOnly(t testing.TB) {
+	t.Helper()
+	if !soaking() {
+		t.Skip("runs only in the soak: set FELIX_SOAK")
+	}
 }
 
 // RapidCases sets the number of cases of a package's rapid property tests outside soak runs. Call it from an init

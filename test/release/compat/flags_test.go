@@ -4,9 +4,8 @@ package compat
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/json"
-	"fmt"
+	"flag"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"text/template"
+
+	"github.com/google/go-cmp/cmp"
 
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/proc"
@@ -42,31 +43,61 @@ var flagProbes = []flagProbe{
 // only the settings that are given.
 var unusedDefault = regexp.MustCompile(`^felix stream update --(fsync|on-full|retain-on-full|shards) default `)
 
+var update = flag.Bool("update", false, "rewrite the lists of released flags")
+
+// flagList returns the path of the file that lists what a release added to the flags of earlier releases.
+func flagList(released *build) string {
+	return filepath.Join("testdata", "flags", released.commit[:7]+".txt")
+}
+
 func TestFlags(t *testing.T) {
 	t.Parallel()
+	after := listFlags(t, current)
+	forEachRelease(t, func(t *testing.T, released *build) {
+		promised := slices.Collect(strings.Lines(string(testkit.ReadFile(t, flagList(released)))))
+		checkKept(t, promised, after)
+	})
+}
+
+// The lists spare CI from compiling three programs of every release.
+func TestFlagListsMatchTheReleases(t *testing.T) {
+	if !*update {
+		testkit.SoakOnly(t)
+	}
+	t.Parallel()
+	seen := map[string]bool{}
+	for _, released := range releases {
+		var added strings.Builder
+		for _, line := range listFlags(t, released) {
+			unused := released == releases[0] && unusedDefault.MatchString(line)
+			if !seen[line] && !unused {
+				seen[line] = true
+				added.WriteString(line)
+			}
+		}
+		if *update {
+			testkit.Must(t, os.WriteFile(flagList(released), []byte(added.String()), 0o644))
+		}
+		if diff := cmp.Diff(string(testkit.ReadFile(t, flagList(released))), added.String()); diff != "" {
+			t.Errorf("%s differs from the release (-got +want):\n%s", flagList(released), diff)
+		}
+	}
+}
+
+// listFlags returns a sorted line for each command and each property of a flag, for all programs of a build.
+func listFlags(t *testing.T, b *build) (lines []string) {
+	t.Helper()
 	tmpl, err := template.ParseFiles("testdata/flags.go.tmpl")
 	testkit.Must(t, err)
 	for _, p := range flagProbes {
-		t.Run(p.Program, func(t *testing.T) {
-			after := strings.Split(p.run(t, current, p.Dir, p.source(t, tmpl, p.Dir)), "\n")
-			forEachRelease(t, func(t *testing.T, released *build) {
-				dir := p.Dir
-				if released.hasDir(p.FormerDir) {
-					dir = p.FormerDir
-				}
-				source := p.source(t, tmpl, dir)
-				before, err := release.Cached(released.commit, fmt.Sprintf("flags-%.8x", sha256.Sum256(source)), func(path string) error {
-					return os.WriteFile(path, []byte(p.run(t, released, dir, source)), 0o644)
-				})
-				testkit.Must(t, err)
-				promised := strings.Split(string(testkit.ReadFile(t, before)), "\n")
-				if released == releases[0] {
-					promised = slices.DeleteFunc(promised, unusedDefault.MatchString)
-				}
-				checkKept(t, promised, after)
-			})
-		})
+		dir := p.Dir
+		if b.hasDir(p.FormerDir) {
+			dir = p.FormerDir
+		}
+		lines = slices.AppendSeq(lines, strings.Lines(p.run(t, b, dir, p.source(t, tmpl, dir))))
 	}
+	slices.Sort(lines)
+	return lines
 }
 
 // source returns the probe as a file of the package in dir.
@@ -92,8 +123,6 @@ func (p flagProbe) run(t *testing.T, b *build, packageDir string, source []byte)
 	testkit.Must(t, err)
 	testkit.Must(t, os.WriteFile(probe, source, 0o644))
 	testkit.Must(t, os.WriteFile(overlay, replace, 0o644))
-	compiling.Lock()
-	defer compiling.Unlock()
 	// The empty environment keeps defaults such as $HOME/.kube/cache independent of the user.
 	out := proc.Runner{Dir: b.dir, Env: release.BuildEnv}.Run(t, "go", "run", "-overlay", overlay, "-exec", "env -i", "./cmd/"+p.Program)
 	if !strings.Contains(out, " default ") {

@@ -41,10 +41,6 @@ var releases = func() (builds []*build) {
 
 var current = &build{}
 
-// compiling serializes the go commands. The builds share most dependencies, and concurrent commands would each compile
-// those that are not cached yet.
-var compiling sync.Mutex
-
 // releasesFrom returns the releases that support a format version.
 func releasesFrom(format int) []*build {
 	return slices.DeleteFunc(slices.Clone(releases), func(b *build) bool { return b.format < format })
@@ -97,7 +93,8 @@ func prepareBuilds(ctx context.Context) error {
 	if _, err := os.Stat(current.felix); err != nil {
 		return fmt.Errorf("run 'make build' first: %w", err)
 	}
-	for _, released := range releases { // one at a time, for the reason given at compiling
+	// The releases share their dependencies, which concurrent builds would each compile.
+	for _, released := range releases {
 		if released.dir, released.felix, err = release.Build(ctx, root, released.commit); err != nil {
 			return err
 		}
