@@ -1,12 +1,25 @@
 #!/usr/bin/env bash
 # suite: long busy 75 The tests that `make test` skips or shortens
 # suite: race busy 70 The data path's unit tests and selected simulations, with the race detector
+# suite: race-rest soak 40 The same selection of tests in the other packages, such as the operator and the command line
 # suite: tcp waits 15 The client and fault tests over TCP
 # suite: s3 waits 10 Backups against SeaweedFS
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
 export GOGC=${GOGC:-400} # as in `make test`
+
+# CI races only these packages. Most others would need a second compilation of the Kubernetes libraries.
+data_path=(./broker/... ./client/... ./internal/base/... ./internal/transport/...)
+
+# Wall-clock limits and the soak's larger cases do not allow for the race detector.
+race() {
+	hack/need.sh cc
+	FELIX_SOAK='' hack/test.sh -count=1 "$@"
+}
+
+# A package has one thread, on which a simulation would starve a real-time test.
+race_selection() { FELIX_RACE_PASS=1 FELIX_DEFERRED_TESTS='' race -short -parallel 1 -timeout 30m "$@"; }
 
 case $SUITE in
 long)
@@ -19,16 +32,15 @@ long)
 	RACE=0 hack/test.sh -count=1 -timeout 20m "${selection[@]}" "$@"
 	;;
 race)
-	hack/need.sh cc
 	if [ -n "${FELIX_SOAK:-}" ]; then
-		# Wall-clock limits and the soak's larger cases do not allow for the race detector.
-		FELIX_SOAK='' hack/test.sh -count=1 -parallel 4 -timeout 180m ./... "$@"
+		race -parallel 4 -timeout 180m ./... "$@"
 	else
-		# The soak races the other packages. Most of their cost is a second compilation of the Kubernetes libraries.
-		data_path=(./broker/... ./client/... ./internal/base/... ./internal/transport/...)
-		# A package has one thread, on which a simulation would starve a real-time test.
-		FELIX_RACE_PASS=1 FELIX_DEFERRED_TESTS='' hack/test.sh -short -count=1 -parallel 1 -timeout 30m "${data_path[@]}" "$@"
+		race_selection "${data_path[@]}" "$@"
 	fi
+	;;
+race-rest)
+	mapfile -t rest < <(go list ./... | grep -v -x -F -f <(go list "${data_path[@]}"))
+	race_selection "${rest[@]}" "$@"
 	;;
 tcp)
 	export FELIX_TEST_TRANSPORT=tcp

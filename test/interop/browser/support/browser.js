@@ -54,9 +54,13 @@ function launchFirefox() {
 /** The function that launches each browser, by name. */
 export const launchers = { Chromium: launchChromium, Firefox: launchFirefox };
 
-/** Declares a suite once for each browser. `define` receives the function that launches the browser. */
+/**
+ * Declares a suite for Chromium, and in the soak for each browser. `define` receives the function that launches the
+ * browser. The client's own tests always use every browser.
+ */
 export function describeInBrowsers(title, define) {
-  for (const [name, launch] of Object.entries(launchers)) {
+  const browsers = process.env.FELIX_SOAK ? launchers : { Chromium: launchers.Chromium };
+  for (const [name, launch] of Object.entries(browsers)) {
     describe(`${name}: ${title}`, () => define(launch));
   }
 }
