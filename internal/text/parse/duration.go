@@ -9,8 +9,9 @@ import (
 )
 
 var (
-	errDuration  = errors.New("expected a duration with a unit, such as 500ms, 30s, 24h or 7d")
-	durationTerm = regexp.MustCompile(`^([0-9.]+)\s*(\pL+)\s*`)
+	errDuration     = errors.New("expected a duration with a unit, such as 500ms, 30s, 24h or 7d")
+	errLongDuration = errors.New("expected a duration of at most 292 years")
+	durationTerm    = regexp.MustCompile(`^([0-9.]+)\s*(\pL+)\s*`)
 )
 
 // Duration parses the syntax of [time.ParseDuration], extended by days of 24 hours, weeks, spaces and unit names:
@@ -28,8 +29,11 @@ func Duration(text string) (time.Duration, error) {
 		}
 		unit, factor := goUnit(strings.ToLower(m[2]))
 		d, err := time.ParseDuration(m[1] + unit)
-		if err != nil || int64(d) > int64(math.MaxInt64-total)/factor {
+		if err != nil {
 			return 0, errDuration
+		}
+		if int64(d) > int64(math.MaxInt64-total)/factor {
+			return 0, errLongDuration
 		}
 		total += time.Duration(int64(d) * factor)
 		if text = text[len(m[0]):]; text == "" {

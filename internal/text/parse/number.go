@@ -13,8 +13,9 @@ import (
 var ErrAmbiguous = errors.New("is ambiguous")
 
 var (
-	errInteger = errors.New("expected an integer such as 1000")
-	errSize    = errors.New("expected a size such as 65536, 64KiB or 1.5GiB")
+	errInteger   = errors.New("expected an integer such as 1000")
+	errSize      = errors.New("expected a size such as 65536, 64KiB or 1.5GiB")
+	errLargeSize = errors.New("expected a size below 8 EiB")
 
 	leadingZeros = regexp.MustCompile(`^([+-]?)0[0_]*([0-9])`)
 	// ambiguousThousands matches a number whose point may be a thousands separator, as in German.
@@ -66,8 +67,11 @@ func Size(text string) (int64, error) {
 	}
 	f, err := strconv.ParseFloat(number, 64)
 	f *= factor
+	if err == nil && f >= math.MaxInt64 {
+		return 0, errLargeSize
+	}
 	// Reject sizes below one byte, which would round to 0 and so mean no limit.
-	if inRange := f == 0 || f >= 1 && f < math.MaxInt64; err != nil || !inRange {
+	if inRange := f == 0 || f >= 1; err != nil || !inRange {
 		return 0, errSize
 	}
 	return int64(f), nil

@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"errors"
 	"math"
 	"os"
 	"path/filepath"
@@ -45,6 +46,15 @@ func TestDuration(t *testing.T) {
 		"0": 0, "-1s": -time.Second, "7d": 168 * time.Hour, "1d12h": 36 * time.Hour, "1.5 Days": 36 * time.Hour,
 		"2w": 336 * time.Hour, "1H 30min": 90 * time.Minute, "5 ms": 5 * time.Millisecond,
 	}, "", "30", "d", "1M", "1y", "1d5", "106752d", "106751d 24h")
+}
+
+func TestOverflowIsNotReportedAsBadSyntax(t *testing.T) {
+	if _, err := Duration("300000d"); !errors.Is(err, errLongDuration) {
+		t.Errorf("Duration(300000d): got %v, want %v", err, errLongDuration)
+	}
+	if _, err := Size("99999999TB"); !errors.Is(err, errLargeSize) {
+		t.Errorf("Size(99999999TB): got %v, want %v", err, errLargeSize)
+	}
 }
 
 func TestEnum(t *testing.T) {
