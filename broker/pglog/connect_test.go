@@ -208,7 +208,7 @@ func TestRejectsFilesThatWouldExhaustMemory(t *testing.T) {
 		if tt.want == "" && err != nil {
 			t.Errorf("parse %s: got %v, want no error", tt.dsn, err)
 		}
-		if want := tt.want + " names a device or a file above"; tt.want != "" && !strings.Contains(fmt.Sprint(err), want) {
+		if want := tt.want + " names a device, a pipe or a file above"; tt.want != "" && !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("parse %s: got %v, want %q", tt.dsn, err, want)
 		}
 	}

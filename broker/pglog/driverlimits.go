@@ -2,13 +2,13 @@ package pglog
 
 import (
 	"cmp"
-	"fmt"
 	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgservicefile"
 	"github.com/jackc/pgx/v5"
@@ -18,6 +18,8 @@ const (
 	// maxCachedStatements limits pgx's caches, which it allocates at their full size for each connection. A broker uses
 	// far fewer statements.
 	maxCachedStatements = 4096
+	// minHealthCheckPeriod keeps a pool's checks from occupying a CPU.
+	minHealthCheckPeriod = 100 * time.Millisecond
 	// maxDriverFileBytes limits the files that pgx reads into memory while it parses a connection string.
 	maxDriverFileBytes = 64 << 20
 )
@@ -30,6 +32,18 @@ func limitDriverOptions(cfg *pgx.ConnConfig) {
 	if cfg.MinProtocolVersion == "3.0" {
 		cfg.MaxProtocolVersion = "3.0"
 	}
+}
+
+// checkDriverCaches rejects a query mode whose cache is disabled, with which every statement would fail.
+func checkDriverCaches(cfg *pgx.ConnConfig) error {
+	const remedy = "must be positive; to use no cache, set default_query_exec_mode=exec"
+	switch mode := cfg.DefaultQueryExecMode; {
+	case mode == pgx.QueryExecModeCacheStatement && cfg.StatementCacheCapacity <= 0:
+		return optionError{"statement_cache_capacity", remedy}
+	case mode == pgx.QueryExecModeCacheDescribe && cfg.DescriptionCacheCapacity <= 0:
+		return optionError{"description_cache_capacity", remedy}
+	}
+	return nil
 }
 
 // driverFiles lists the parameters whose file pgx stores in memory, and the environment variables that supply their defaults.
@@ -87,8 +101,8 @@ func serviceParameters(parameters map[string]string) map[string]string {
 	return service.Settings
 }
 
-// checkDriverFiles rejects a connection string that would make pgx read an endless or huge file. It leaves other
-// problems, such as a missing file, to pgx.
+// checkDriverFiles rejects a connection string that would make pgx read an endless or huge file, or wait for a
+// pipe without a deadline. It leaves other problems, such as a missing file, to pgx.
 func checkDriverFiles(dsn string) error {
 	parameters := parametersOf(dsn)
 	service := serviceParameters(parameters)
@@ -101,8 +115,8 @@ func checkDriverFiles(dsn string) error {
 		if err != nil || path == os.DevNull {
 			continue
 		}
-		if info.Mode()&fs.ModeDevice != 0 || info.Size() > maxDriverFileBytes {
-			return fmt.Errorf("pglog: the connection string's %s names a device or a file above 64 MiB", file.name)
+		if info.Mode()&(fs.ModeDevice|fs.ModeNamedPipe) != 0 || info.Size() > maxDriverFileBytes {
+			return optionError{file.name, "names a device, a pipe or a file above 64 MiB"}
 		}
 	}
 	return nil

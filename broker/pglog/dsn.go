@@ -57,7 +57,10 @@ func parseDSN(dsn string) (*pgxpool.Config, error) {
 		if cause := errors.Unwrap(err); cause != nil && strings.HasSuffix(err.Error(), "failed to configure TLS ("+cause.Error()+")") {
 			return nil, fmt.Errorf("%w: %w", errTLSSettings, cause)
 		}
-		return nil, ErrDSN
+		return nil, parseError(err)
+	}
+	if err := checkDriverCaches(cfg.ConnConfig); err != nil {
+		return nil, err
 	}
 	if cfg.ConnConfig.RuntimeParams["application_name"] == "" {
 		cfg.ConnConfig.RuntimeParams["application_name"] = "felix"

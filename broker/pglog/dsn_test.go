@@ -34,6 +34,9 @@ func TestReadDSN(t *testing.T) {
 			t.Errorf("%s: %q %v", path, text, err)
 		}
 	}
+	if _, err := parseDSN("host=db sslrootcert='" + fifo + "'"); !errors.Is(err, ErrDSN) {
+		t.Errorf("parse a connection string that names a pipe: got %v, want %v", err, ErrDSN)
+	}
 	for _, path := range []string{file("largest", strings.Repeat("x", maxDSN)), link} {
 		if text, err := ReadDSN(path); err != nil || text == "" {
 			t.Errorf("%s: %v", path, err)
@@ -66,6 +69,17 @@ func TestLibpqOptions(t *testing.T) {
 		"hostaddr=secret":        "in host",
 		"sslcrl=secret":          "revoked",
 		"keepalives_idle=secret": "keepalives_idle must be an integer",
+
+		"connect_timeout=secret":         "connect_timeout must be a number of seconds",
+		"port=secret":                    "port has an invalid value",
+		"pool_max_conns=0":               "pool_max_conns has an invalid value",
+		"pool_min_conns=secret":          "pool_min_conns has an invalid value",
+		"target_session_attrs=my_secret": "target_session_attrs has an invalid value",
+		"my_secret":                      ErrDSN.Error(),
+		"statement_cache_capacity=0":     "statement_cache_capacity must be positive",
+
+		"statement_cache_capacity=0 default_query_exec_mode=exec":             "",
+		"description_cache_capacity=0 default_query_exec_mode=cache_describe": "description_cache_capacity must be positive",
 	} {
 		cfg, err := parseDSN("host=db " + options)
 		if want == "" && (err != nil || len(cfg.ConnConfig.RuntimeParams) != 1) {

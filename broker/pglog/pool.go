@@ -3,7 +3,6 @@ package pglog
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -94,8 +93,9 @@ func (c *Config) newPool(src dsnSource, log *slog.Logger, onTimeout func()) (*po
 		return nil, err
 	}
 	if cfg.HealthCheckPeriod <= 0 {
-		return nil, errors.New("pglog: the connection string's pool_health_check_period must be positive")
+		return nil, optionError{"pool_health_check_period", "must be positive"}
 	}
+	cfg.HealthCheckPeriod = max(cfg.HealthCheckPeriod, minHealthCheckPeriod)
 	cfg.MaxConns = int32(c.MaxConns)
 	cfg.MinConns, cfg.MinIdleConns = 0, 0
 	cfg.MaxConnIdleTime = 5 * time.Minute

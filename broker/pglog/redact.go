@@ -17,7 +17,10 @@ var errTLSSettings = errors.New("pglog: TLS settings of the connection string (s
 
 // errHostCheck means that sslmode=verify-ca has only the system's roots, and the certificate names another host.
 var errHostCheck = errors.New("the server's certificate is for another host, which sslmode=verify-ca accepts only from a configured CA: " +
-	"set sslrootcert or supply ca.crt, or connect to a host that the certificate names")
+	"connect to a host that the certificate names, or " + caRemedy)
+
+// caRemedy lists the ways to configure a CA.
+const caRemedy = "set sslrootcert, or put the CA in DSN_FILE" + caSuffix + " (on Kubernetes, in the Secret's key ca.crt)"
 
 // loginFailures describes the SQLSTATE codes of a rejected connection. The server's own messages quote the settings.
 var loginFailures = map[string]string{
@@ -61,11 +64,13 @@ func connectionFailure(err error) string {
 	case state != "":
 		return cmp.Or(loginFailures[state], "the server rejected it") + " (SQLSTATE " + state + ")"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return "the server's certificate is signed by an unknown authority"
+		return "the server's certificate is signed by an unknown authority: " + caRemedy
 	case errors.Is(err, errHostCheck):
 		return errHostCheck.Error()
+	case errors.As(err, new(x509.HostnameError)):
+		return "the server's certificate is not valid for the host: connect to a host that it names"
 	case errors.As(err, new(*tls.CertificateVerificationError)), errors.As(err, new(x509.CertificateInvalidError)):
-		return "the server's certificate has expired or is not valid for the host"
+		return "the server's certificate has expired or is invalid: renew it"
 	case errors.As(err, new(*net.DNSError)):
 		return "the host name cannot be resolved"
 	case errors.As(err, &errno):

@@ -15,6 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/wire"
@@ -252,6 +254,9 @@ func remedy(err error) string {
 	case isPending(err):
 		return "follow it with 'felix stream describe'"
 	case errors.As(err, &certificate), errors.As(err, &hostname):
+		if errors.As(err, new(*pgconn.ConnectError)) { // a database's settings are in its DSN file
+			return "check host and sslrootcert in the DSN file"
+		}
 		return "check --ca-file and --server-name"
 	case transport.IsCertificateRejected(err):
 		return "the server requires a valid client certificate, so check --cert-file and --key-file"

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/quic-go/quic-go"
 	"github.com/spf13/cobra"
 
@@ -224,5 +225,17 @@ func TestAdviceForAStandbyIsNotToRetry(t *testing.T) {
 		if got := remedy(err); got != want {
 			t.Errorf("advice for %v: got %q, want %q", err, got, want)
 		}
+	}
+}
+
+func TestRemedyForADatabaseCertificateNamesTheDSNFile(t *testing.T) {
+	cfg, err := pgconn.ParseConfig("host=127.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.DialFunc = func(context.Context, string, string) (net.Conn, error) { return nil, x509.UnknownAuthorityError{} }
+	_, err = pgconn.ConnectConfig(t.Context(), cfg)
+	if got, want := remedy(err), "check host and sslrootcert in the DSN file"; got != want {
+		t.Errorf("remedy(%v): got %q, want %q", err, got, want)
 	}
 }

@@ -67,7 +67,7 @@ func (d *shard) Publish(p *stream.Publish) {
 	}
 	p.Done(stream.Result{Err: &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: stream.ReasonNotReady,
-		Message: "not connected to the stream's database yet; nothing was written",
+		Message: "not connected to the stream's database yet; nothing was written; 'felix stream describe' shows the cause",
 	}})
 }
 
