@@ -12,16 +12,16 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yaml
 
-  compatibility:
+  upgrades:
     uses: ./.github/workflows/soak.yaml
     with:
-      steps: compat # CI runs mixed-version clusters only with the newest release
+      steps: compat e2e # the upgrades that CI omits
 
   vulnerabilities:
     uses: ./.github/workflows/vulnerabilities.yaml
 
   publish:
-    needs: [test, compatibility, vulnerabilities]
+    needs: [test, upgrades, vulnerabilities]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     permissions:

@@ -32,16 +32,19 @@ make build
 image=felix.local/felix:$(cat bin/felix bin/felix-operator | sha256sum | cut -c 1-12)
 hack/k8s/image.sh "$image" "$work/felix.tar"
 hack/k8s/image.sh "$image-next" "$work/felix-next.tar" next
-# The upgrade test goes from the last release to a test build of the working tree.
-released=$(grep -o -E '[0-9a-f]{40}' test/release/release/list.go | tail -n 1)
-mkdir "$work/released" "$work/test-build"
-git archive "$released" | tar -x -C "$work/released"
-go build -C "$work/released" -buildvcs=false -ldflags '-s -w -X main.version=released' -o bin/ ./cmd/felix ./cmd/felix-operator
-go build -buildvcs=false -ldflags '-s -w -X main.version=next+test-capability' -o "$work/test-build/" ./cmd/felix
-cp bin/felix-operator "$work/test-build/"
-export E2E_CHART_RELEASED=$work/released/charts/felix E2E_IMAGE_RELEASED=felix.local/felix:released-${released:0:12} E2E_IMAGE_TEST_BUILD=$image-test-build
-BIN=$work/released/bin hack/k8s/image.sh "$E2E_IMAGE_RELEASED" "$work/felix-released.tar"
-BIN=$work/test-build hack/k8s/image.sh "$E2E_IMAGE_TEST_BUILD" "$work/felix-test-build.tar"
+
+# The upgrade test goes from the last release to a test build of the working tree. A short run omits it.
+if [ -z "${E2E_SHORT:-}" ]; then
+	released=$(grep -o -E '[0-9a-f]{40}' test/release/release/list.go | tail -n 1)
+	mkdir "$work/released" "$work/test-build"
+	git archive "$released" | tar -x -C "$work/released"
+	go build -C "$work/released" -buildvcs=false -ldflags '-s -w -X main.version=released' -o bin/ ./cmd/felix ./cmd/felix-operator
+	go build -buildvcs=false -ldflags '-s -w -X main.version=next+test-capability' -o "$work/test-build/" ./cmd/felix
+	cp bin/felix-operator "$work/test-build/"
+	export E2E_CHART_RELEASED=$work/released/charts/felix E2E_IMAGE_RELEASED=felix.local/felix:released-${released:0:12} E2E_IMAGE_TEST_BUILD=$image-test-build
+	BIN=$work/released/bin hack/k8s/image.sh "$E2E_IMAGE_RELEASED" "$work/felix-released.tar"
+	BIN=$work/test-build hack/k8s/image.sh "$E2E_IMAGE_TEST_BUILD" "$work/felix-test-build.tar"
+fi
 go test -c -vet=off -ldflags '-s -w' -tags e2e -o "$work/e2e.test" ./test/kube/e2e
 
 # Remove the cluster of an earlier run that was killed before it could clean up.

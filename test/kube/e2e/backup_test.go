@@ -24,6 +24,7 @@ import (
 
 // TestBackupAndRestore restores a backup taken under load, after the namespace and its volumes were deleted.
 func TestBackupAndRestore(t *testing.T) {
+	long(t)
 	t.Parallel()
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	location := startObjectStore(t)
@@ -99,6 +100,7 @@ func TestBackupAndRestore(t *testing.T) {
 // TestForcedRecovery recovers from one volume of three. One other volume is deleted. The third is on a cordoned node
 // during the recovery, and returns afterwards with the old cluster's data.
 func TestForcedRecovery(t *testing.T) {
+	long(t)
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := fresh(t, "felix-e2e-survivor")
 	lost, away, survivor := b.name+"-0", b.name+"-1", b.name+"-2"

@@ -107,6 +107,7 @@ func imageText(ctx context.Context) (string, error) {
 // Installs the chart with brokers in its values, runs `helm test`, upgrades, rolls back and uninstalls. The CRDs are
 // upgraded with the chart, which restarts no broker, and the brokers keep serving without the operator.
 func TestChart(t *testing.T) {
+	long(t)
 	mustHave(t, env.helm, "E2E_HELM")
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	if err := kube.clearNamespace(suiteCtx, chartNamespace); err != nil {

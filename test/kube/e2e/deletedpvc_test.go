@@ -27,6 +27,7 @@ import (
 // TestDeletedPVCsAreSaved deletes the PVCs of running brokers, requests each kind of stop, and then runs the manual's
 // commands to save the volumes.
 func TestDeletedPVCsAreSaved(t *testing.T) {
+	long(t)
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	t.Parallel()
 	const brokers, durable = 4, "images" // the fourth broker makes a scale-down possible

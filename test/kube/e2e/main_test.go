@@ -91,7 +91,7 @@ func measured(what string, value any) {
 	measurements = append(measurements, fmt.Sprintf("%s: %v", what, value))
 }
 
-// long skips the test in a short run.
+// long skips the test in a short run, as in CI. The operator's part of the behaviour needs a test in another suite.
 func long(t *testing.T) {
 	t.Helper()
 	if env.short {

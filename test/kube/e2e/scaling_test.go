@@ -24,13 +24,11 @@ import (
 // The load grows thirtyfold and falls again. The pool scales up and down without flapping, no
 // subscriber loses a record, and each step has an event. The pool is then scaled externally.
 func TestAutoscaling(t *testing.T) {
+	long(t)
 	t.Parallel() // the only parallel test that uses the shared brokers
 	b := shared(t)
-	few, many := 50, 1500
-	if env.short { // the short tests share their host with other suites
-		few, many = 10, 300
-	}
-	pool := b.newRelays(t, 1, func(s *felixv1.FelixBrokerSpec) { s.Autoscaling = byEgress(int64(many)) })
+	const few, many = 50, 1500
+	pool := b.newRelays(t, 1, func(s *felixv1.FelixBrokerSpec) { s.Autoscaling = byEgress(many) })
 	seen := pool.watchScaling(t)
 	run := fmt.Sprintf("autoscaling-%d", time.Now().UnixNano())
 	first := pool.crowd(t, run, few, 2)

@@ -32,6 +32,7 @@ var releasedFormat = int32(release.All[len(release.All)-1].Format)
 // TestUpgradeRollbackAndFinalize upgrades the chart, the operator and the brokers from the last release under load. A test
 // build stands in for a release with a new format.
 func TestUpgradeRollbackAndFinalize(t *testing.T) {
+	long(t)
 	releasedChart, released, next := os.Getenv("E2E_CHART_RELEASED"), os.Getenv("E2E_IMAGE_RELEASED"), os.Getenv("E2E_IMAGE_TEST_BUILD")
 	for _, name := range []string{"E2E_HELM", "E2E_PLUGIN", "E2E_CHART_RELEASED", "E2E_IMAGE_RELEASED", "E2E_IMAGE_TEST_BUILD"} {
 		mustHave(t, os.Getenv(name), name)
