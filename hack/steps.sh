@@ -54,16 +54,20 @@ step() {
 }
 
 # enqueue NAME KIND MINUTES COMMAND... adds a step for run_queue. hack/suite.sh describes the kinds. Busy steps have a
-# lower priority, so that they do not delay the real-time clusters of the others.
+# lower priority, so that they do not delay the real-time clusters of the others. The further kind "idle" is for a step
+# without any timeouts of its own, which uses the CPU time that the others leave.
 enqueue() {
 	local niceness=0
-	[ "$2" != busy ] || niceness=5
+	case $2 in
+	busy) niceness=5 ;;
+	idle) niceness=15 ;;
+	esac
 	queue+=("$1")
 	lanes[$1]=${2/clusters/busy}
 	commands[$1]=$(printf '%q ' start "$1" "$3" nice -n "$niceness" "${@:4}")
 }
 
-# may_start NAME allows one step that waits, and one of another kind. More would starve clusters into timeouts.
+# may_start NAME allows one step that waits, one idle step, and one of another kind. More would starve clusters into timeouts.
 may_start() {
 	local name
 	for name in "${!groups[@]}"; do

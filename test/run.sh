@@ -9,8 +9,12 @@ set -euo pipefail
 
 export GOGC=${GOGC:-400} # as in `make test`
 
-# CI races only these packages. Most others would need a second compilation of the Kubernetes libraries.
-data_path=(./broker/... ./client/... ./internal/base/... ./internal/transport/...)
+# CI races only the concurrent packages of the data path. The detector compiles each package and its dependencies again.
+data_path=(
+	./broker/{bufpool,cluster,egress,peer,quorum,relay,replica,route,seglog,server,stream,udp,wal}
+	./broker/internal/{base/memory,brokertest/clients,protocol/...,service,state/...}
+	./client/... ./internal/transport/...
+)
 
 # Wall-clock limits and the soak's larger cases do not allow for the race detector.
 race() {
