@@ -87,7 +87,7 @@ func (c *crowd) choose(ctx context.Context, shard *stream.Shard, subs []*Subscri
 		return
 	}
 	subs = slices.DeleteFunc(subs, func(sub *Subscription) bool { return !sub.isLive() })
-	rand.Shuffle(len(subs), func(i, j int) { subs[i], subs[j] = subs[j], subs[i] }) //nolint:gosec // the order is not secret
+	rand.Shuffle(len(subs), func(i, j int) { subs[i], subs[j] = subs[j], subs[i] })
 	c.leaving = subs[:min(n, len(subs))]
 }
 

@@ -13,9 +13,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/spf13/cobra"
-
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"

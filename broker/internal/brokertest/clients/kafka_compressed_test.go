@@ -250,7 +250,7 @@ func TestUnusualCompressionNeverReachesConsumers(t *testing.T) {
 			c.produce("orders", newBatch(orders(0, 10), compressed(codec), truncate), kerr.InvalidRecord)
 		}
 		long := strings.Repeat("a", 5000)
-		c.produce("orders", one(long, func(b *kmsg.RecordBatch) { b.Attributes, b.Records = 2, s2.Encode(nil, b.Records) }), nil)
+		c.produce("orders", one(long, func(b *kmsg.RecordBatch) { b.Attributes, b.Records = 2, s2.Encode(nil, b.Records) }), nil) //nolint:staticcheck // the test needs the S2 extensions
 		for i, codec := range []kgo.CompressionCodec{kgo.GzipCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
 			c.produce("orders", newBatch(orders(10*i, 10), func(b *kmsg.RecordBatch) {
 				rest := kmsg.RecordBatch{Records: bytes.Clone(b.Records[1000:])}

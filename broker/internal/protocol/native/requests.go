@@ -30,7 +30,7 @@ func (s *session) topology(*wire.Topology) error {
 	for i, b := range all {
 		all[i].Addr = s.addrOf(b.NodeID, b.Addr)
 	}
-	mathrand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] }) //nolint:gosec // the order is not secret
+	mathrand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return s.respond(&wire.TopologyView{Brokers: all}, nil)
 }
 
