@@ -18,8 +18,8 @@ required=go$(sed -n 's/^go //p' "$work/go.mod")
 installed=$(go env GOVERSION)
 [ "$(printf '%s\n' "$required" "$installed" | sort -V | tail -n 1)" = "$installed" ] || export GOTOOLCHAIN=$required
 go mod tidy "$modfile"
-echo "changes to go.mod:"
-diff go.mod "$work/go.mod" | grep '^>' || echo "none"
+echo "versions that differ from go.mod:"
+grep -v -x -F -f go.mod "$work/go.mod" || echo "none"
 
 export RACE=0 GOGC=${GOGC:-400}
 hack/test.sh "$modfile" -count=1 -timeout 15m ./client/... ./felixtest/... ./internal/transport/... ./broker/udp "$@"
