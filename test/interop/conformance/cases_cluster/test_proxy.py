@@ -46,11 +46,11 @@ class Proxy(BrokerCase):
                 self.assertEqual((event.offset, bytes(event.payload)), (offset, payload))
 
         # The second subscription starts at the leader and must move to the proxy.
-        self.broker.admin("POST", f"/v1/cluster/groups/{group}/transfer", {"to": entry.name})
+        self.broker.transfer(group, entry.name)
         deliver(b"local")
         subscriptions.append(self.subscribe(client, stream, "earliest"))
         other = self.broker.members[1]
-        self.broker.admin("POST", f"/v1/cluster/groups/{group}/transfer", {"to": other.name})
+        self.broker.transfer(group, other.name)
         deliver(b"moved")
         other.kill()
         deliver(b"killed")

@@ -86,6 +86,25 @@ class Cluster(Broker):
             and all(g.get("leader") and sum(bool(m.get("voter") and m.get("caught_up")) for m in g["members"]) == BROKERS for g in groups)
         )
 
+    def transfer(self, group: int, to: str) -> None:
+        """Transfers a group's leadership.
+
+        A new leader responds with `retry_after` until it has heard from the destination.
+        """
+        refusals = []
+
+        def accepted() -> bool:
+            try:
+                self.admin("POST", f"/v1/cluster/groups/{group}/transfer", {"to": to})
+            except BrokerError as e:
+                if '"retry":"retry_after"' not in str(e):
+                    raise
+                refusals.append(e)
+                return False
+            return True
+
+        wait_until(accepted, lambda: f"group {group} is transferred to {to}: {refusals[-1]}", every=0.1)
+
     def _spread(self, to: str = "") -> None:
         """Transfers each group to its preferred leader. One broker initially leads all, and automatic balancing is
         slow.
