@@ -183,9 +183,11 @@ func (k keySource) KeySet(tenant string) (*auth.KeySet, error) {
 	return nil, auth.ErrUnknownTenant
 }
 
+const keyFileRemedy = `repair the file, or write {"keys":[]} to it to reject all of the tenant's tokens`
+
 func (b *Broker) logKeyProblem(tenant string, err error) {
 	if err != nil {
-		b.log.Error("failed to reload key file, using the last valid keys", slog.String("tenant", tenant), slog.Any("error", err))
+		b.log.Error("failed to reload key file, using the last valid keys: "+keyFileRemedy, slog.String("tenant", tenant), slog.Any("error", err))
 		return
 	}
 	b.log.Info("key file is valid again", slog.String("tenant", tenant))
@@ -230,7 +232,7 @@ func (b *Broker) keysCheck() admin.Check {
 	if b.keys.files != nil {
 		problems := b.keys.files.Problems()
 		for _, tenant := range slices.Sorted(maps.Keys(problems)) {
-			texts = append(texts, fmt.Sprintf("%v; using the last valid keys until the broker restarts: repair the file", problems[tenant]))
+			texts = append(texts, fmt.Sprintf("%v; using the last valid keys until the broker restarts: %s", problems[tenant], keyFileRemedy))
 		}
 	}
 	if b.oidc != nil {

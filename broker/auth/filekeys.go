@@ -58,8 +58,9 @@ func ParseKeyFlag(s string) (tenant, path string, err error) {
 // maxKeyFileBytes is the size above which a JWKS file is treated as unusable. A set of MaxKeys keys is far smaller.
 const maxKeyFileBytes = 1 << 20
 
-// FileKeys is a KeySource that reads one JWKS file per tenant and reloads it on change. If a file becomes unreadable
-// or has no usable key, its previous keys stay in use.
+// FileKeys is a KeySource that reads one JWKS file per tenant and reloads it on change. The empty set {"keys":[]}
+// rejects all of a tenant's tokens. If a file becomes unreadable or invalid, or lists only keys of other types, its
+// previous keys stay in use.
 type FileKeys struct {
 	files map[string]*reload.Value[*KeySet] // each tenant's reloadable key file
 }
@@ -111,6 +112,9 @@ func (c FileKeysConfig) keyFile(tenant string) *reload.Value[*KeySet] {
 		},
 		Parse: func(data [][]byte) (*KeySet, error) {
 			set, err := ParseJWKS(data[0])
+			if errors.Is(err, errEmptySet) {
+				return new(KeySet), nil
+			}
 			if err != nil {
 				return nil, wrap(fmt.Errorf("%s: %w", path, err))
 			}

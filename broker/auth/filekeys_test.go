@@ -180,7 +180,7 @@ func TestInvalidFileRetainsKeys(t *testing.T) {
 	step := func() { d.now = d.now.Add(time.Second) }
 	for _, broken := range []func(){
 		func() { d.writeText(`{"keys":[`) },
-		func() { d.writeText(`{"keys":[]}`) },
+		func() { d.writeText(`{}`) },
 		func() { d.writeText("") },
 		func() { d.writeText(strings.Repeat(" ", maxKeyFileBytes+1)) },
 		func() {

@@ -26,6 +26,9 @@ type jwks struct {
 	Keys []jwk `json:"keys"`
 }
 
+// errEmptySet is the error of ParseJWKS for a valid set that lists no keys at all.
+var errEmptySet = errors.New("jwks: no Ed25519 signature key in the set, which is empty")
+
 // ParseJWKS parses a JWK set. As the standard requires, it skips keys of other types, curves or uses. It rejects a set
 // that has no usable key, and one that contains a private key, because JWKS files are not kept secret.
 func ParseJWKS(data []byte) (*KeySet, error) {
@@ -36,6 +39,9 @@ func ParseJWKS(data []byte) (*KeySet, error) {
 	var doc jwks
 	if err := json.Unmarshal(data, &doc); err != nil {
 		return nil, fmt.Errorf("jwks: %w", err)
+	}
+	if doc.Keys != nil && len(doc.Keys) == 0 {
+		return nil, errEmptySet
 	}
 	keys := make([]Key, 0, len(doc.Keys))
 	for i, k := range doc.Keys {

@@ -208,6 +208,9 @@ func (v *Verifier) verifyUncached(tenant, token string, set *KeySet) verifyResul
 		if _, ok := t.Header["crit"]; ok {
 			return nil, errCritHeader
 		}
+		if len(set.keys) == 0 {
+			return nil, errEmptySet
+		}
 		kid, _ := t.Header["kid"].(string)
 		var keys jwt.VerificationKeySet
 		for _, k := range set.candidates(kid) {
@@ -244,6 +247,7 @@ func classifyJWTError(err error) *Error {
 		{errTimeRange, ReasonMalformed},
 		{errNoSubject, ReasonSubject},
 		{errTenantMismatch, ReasonTenant},
+		{errEmptySet, ReasonSignature},
 		{jwt.ErrEd25519Verification, ReasonSignature},
 		{jwt.ErrTokenSignatureInvalid, ReasonAlgorithm},
 		{jwt.ErrTokenUnverifiable, ReasonAlgorithm},

@@ -16,7 +16,11 @@ import (
 
 const minRSABits = 2048
 
-var errOtherUse = errors.New("the key is not for signatures")
+var (
+	errOtherUse = errors.New("the key is not for signatures")
+	// errNoKeys means that the issuer has withdrawn all keys: its set is valid, but has no usable key.
+	errNoKeys = errors.New("the JWK set has 0 usable signing keys, so all of the issuer's tokens are rejected")
+)
 
 type key struct {
 	id, algorithm string // the JWK's kid and alg; empty if the issuer omits them
@@ -49,6 +53,9 @@ func parseKeys(body []byte) (keys []key, skipped []skippedKey, err error) {
 		return keys, skipped, nil
 	}
 	err = fmt.Errorf("the JWK set has %d usable signing keys; it must have 1 to %d", len(keys), auth.MaxKeys)
+	if len(keys) == 0 && doc.Keys != nil {
+		err = errNoKeys
+	}
 	for _, s := range skipped[:min(len(skipped), 3)] {
 		err = fmt.Errorf("%w; skipped key %q: %q", err, s.id, s.reason)
 	}

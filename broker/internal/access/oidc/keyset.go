@@ -26,7 +26,7 @@ type keySet struct {
 }
 
 type keyState struct {
-	keys []key // keys from the last successful fetch
+	keys []key // keys of the last valid set
 	err  error // error of the last fetch
 }
 
@@ -52,7 +52,10 @@ func (s *keySet) run(ctx context.Context, cfg *Config) {
 		}
 		wait := cfg.Interval
 		if err != nil {
-			keys, wait = s.state.Load().keys, retry.NextBackOff()
+			wait = retry.NextBackOff()
+			if !errors.Is(err, errNoKeys) {
+				keys = s.state.Load().keys
+			}
 			cfg.Log.Warn("failed to fetch the OIDC issuer's keys", slog.String("issuer", s.issuer), slog.Int("cached_keys", len(keys)), slog.Any("error", err))
 		} else {
 			retry.Reset()

@@ -129,6 +129,27 @@ func TestPeriodicFetchFindsRemovedKey(t *testing.T) {
 	testkit.Eventually(t, "the principal's end", func() bool { return p.Ended() == auth.ReasonSignature })
 }
 
+func TestSetWithoutKeysEndsAccess(t *testing.T) {
+	k := oidctest.NewKey(t, "1", "EdDSA")
+	idp := oidctest.Start(t, k)
+	verifier, v := trust(t, idp, Config{MinInterval: time.Millisecond, Interval: 10 * time.Millisecond})
+	token := idp.Token(k, nil)
+	p, err := v.Verify(t.Context(), "shop", token)
+	testkit.Must(t, err)
+	idp.Publish()
+	testkit.Eventually(t, "the reported problem", func() bool { return len(verifier.Problems()) == 1 })
+	if got := p.Ended(); got != auth.ReasonSignature {
+		t.Errorf("Ended after the last key's removal: got %q, want %q", got, auth.ReasonSignature)
+	}
+	if _, err := v.Verify(t.Context(), "shop", token); !errors.Is(err, errNoKeys) {
+		t.Errorf("Verify after the last key's removal: got %v, want %v", err, errNoKeys)
+	}
+	idp.Publish(k)
+	testkit.Eventually(t, "the key's return", func() bool { return verifier.Problems() == nil })
+	_, err = v.Verify(t.Context(), "shop", token)
+	testkit.Must(t, err)
+}
+
 func TestUnknownKeysDoNotFloodIssuer(t *testing.T) {
 	idp := oidctest.Start(t, oidctest.NewKey(t, "1", "EdDSA"))
 	verifier, v := trust(t, idp, Config{MinInterval: time.Hour})

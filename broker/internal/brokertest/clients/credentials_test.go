@@ -94,6 +94,35 @@ func TestRemovedKeyEndsAccessUnlessOptedOut(t *testing.T) {
 	})
 }
 
+func TestEmptyKeySetRejectsEveryToken(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, _, n := brokertest.StartCore(t)
+		file := n.Config.Auth.Keys[simcluster.Tenant]
+		keys := testkit.ReadFile(t, file)
+		sub := subscribeFromStart(t, n.Client(), client.SubscribeConfig{})
+		wantAccess := func(when string, want bool) {
+			t.Helper()
+			time.Sleep(3 * time.Second)
+			_, err := n.Admin().Stream(ctx, brokertest.Named("s"))
+			e, _ := errors.AsType[*admin.Error](err)
+			rejected := e != nil && e.Code == admin.CodeUnauthenticated
+			if want && err != nil || !want && !rejected {
+				t.Fatalf("request %s: got %v, want access %v", when, err, want)
+			}
+		}
+
+		testkit.Must(t, os.WriteFile(file, []byte(`{"keys":[]}`), 0o600))
+		wantAccess("with an empty key set", false)
+		wantUnauthenticated(t, sub)
+		n.Stop()
+		n.Start()
+		wantAccess("after a restart with an empty key set", false)
+		testkit.Must(t, os.WriteFile(file, keys, 0o600))
+		wantAccess("after the key's return", true)
+	})
+}
+
 func TestClientAndRelayRenewWithoutInterruption(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
