@@ -52,6 +52,7 @@ type Broker struct {
 	oidc       *oidc.Verifier  // nil without auth.oidc
 	cert       *server.CertificateFiles
 	publicCert *server.CertificateFiles // certificate selected by SNI; nil without tls.public_cert_file
+	clientCAs  *server.ClientCAs        // nil unless clients' certificates are checked
 	caFile     string
 	devKey     *auth.SigningKey // signs development tokens; nil outside development mode
 	mode       mode

@@ -68,11 +68,10 @@ func (b *Broker) openClientAuth(cfg *server.Config) (err error) {
 	if cfg.ClientAuth, err = b.cfg.TLS.clientAuth(); err != nil || cfg.ClientAuth == server.ClientAuthNone {
 		return err
 	}
-	cas, err := server.LoadClientCAs(b.cfg.TLS.ClientCAFile, nil, b.log)
-	if err != nil {
+	if b.clientCAs, err = server.LoadClientCAs(b.cfg.TLS.ClientCAFile, nil, b.log); err != nil {
 		return err
 	}
-	cfg.ClientCAs = cas.Pool
+	cfg.ClientCAs = b.clientCAs.Pool
 	return nil
 }
 

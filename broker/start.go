@@ -58,7 +58,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
 		b.openDataDir, b.openClock, b.openMetrics, b.openMemory, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
-		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.loadStreams, b.openServer, b.serveProxies, b.startUpkeep, b.openDev,
+		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.loadStreams, b.openServer, b.serveProxies, b.startUpkeep, b.watchReloads, b.openDev,
 	} {
 		if err := step(ctx); err != nil {
 			stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(cfg.ShutdownTimeout))

@@ -51,7 +51,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The task {{ $labels.task }} keeps failing on {{ $labels.pod }} in {{ $labels.namespace }}.'
-          description: The disk may fill up, and failing Raft snapshots eventually stop writes. The cluster status and the broker's log show the error.
+          description: Depending on the task, the disk fills up, writes stop, or a removed key stays trusted. The cluster status and the broker's log show the error.
           runbook: docs/operations/alerts.md#felixbackgroundworkfailing
       - alert: FelixMajorityOnNode
         expr: felix_operator_majority_groups{topology="node"} > 0 unless on (namespace, name) felix_operator_broker_hibernated == 1

@@ -22,13 +22,14 @@ const (
 	ClockFile         Task = "clock_file"
 	KafkaMembers      Task = "kafka_members"
 	KafkaOffsetExpiry Task = "kafka_offset_expiry"
+	FileReload        Task = "file_reload"
 )
 
 // Tasks returns all tasks.
 func Tasks() []Task {
 	return []Task{
 		RaftSnapshot, SnapshotInstall, CommitIndex, WALTruncation, StateCheckpoint, Retention, Compaction, KeyIndex, CatalogCompaction,
-		ShardRepair, ShardCleanup, Placement, ClockFile, KafkaMembers, KafkaOffsetExpiry,
+		ShardRepair, ShardCleanup, Placement, ClockFile, KafkaMembers, KafkaOffsetExpiry, FileReload,
 	}
 }
 
