@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -98,11 +99,16 @@ func TestEveryChangingRouteIsAudited(t *testing.T) {
 					t.Error("auditActions must name the route's action, or declare it unaudited")
 				}
 				s, body := shared, string(op.RequestBody.Content["application/json"].Example)
-				if method == http.MethodDelete || method == http.MethodPatch { // must not affect the other examples
+				copies := method == http.MethodGet && slices.Contains([]string{logPattern, statePattern, standbyStatePattern}, pattern)
+				if method == http.MethodDelete || method == http.MethodPatch || copies { // must not affect the other examples
 					s = newAuditedServer(t)
 				}
 				denied := s.send(t, s.api.Handler(), method, target, s.token("t1", "stream.read:*"), body)
 				lines := s.send(t, s.api.Handler(), method, target, s.administrator(), body)
+				if copies {
+					wantLine(t, append(lines, denied...), map[string]any{"audit": true, "action": "stream.copy", "subject": "alice"})
+					return
+				}
 				if method == http.MethodGet || auditActions[route] == unaudited {
 					if len(lines)+len(denied) > 0 {
 						t.Errorf("got lines %v and %v, want none", lines, denied)

@@ -147,17 +147,17 @@ func (s *Server) backupRoutes(mux router) {
 	slots := newTransferSlots(s.cfg.Backups)
 	s.boundsRoutes(mux, slots)
 	mux.Handle(logPattern, s.byMethod(map[string]handler{
-		http.MethodGet:  route(shardRequest(slots, s.readLog, auth.StreamSubscribe)),
+		http.MethodGet:  route(s.copyRequest(slots, s.readLog)),
 		http.MethodPost: route(shardRequest(slots, s.importLog, auth.StreamManage, auth.StreamPublish)),
 	}))
 	mux.Handle(statePattern, s.byMethod(map[string]handler{
-		http.MethodGet: route(shardRequest(slots, s.readState, auth.StreamSubscribe)),
+		http.MethodGet: route(s.copyRequest(slots, s.readState)),
 		http.MethodPost: route(func(w http.ResponseWriter, r *http.Request, p Principal) error {
 			return shardRequest(slots, s.importStateAs(p), auth.StreamManage, auth.StreamPublish)(w, r, p)
 		}),
 	}))
 	mux.Handle(standbyStatePattern, s.byMethod(map[string]handler{
-		http.MethodGet:  route(shardRequest(slots, s.readStandbyState, auth.StreamSubscribe)),
+		http.MethodGet:  route(s.copyRequest(slots, s.readStandbyState)),
 		http.MethodPost: route(shardRequest(slots, s.importStandbyState, auth.StreamManage, auth.StreamPublish)),
 	}))
 	mux.Handle("/v1/restores", s.byMethod(map[string]handler{http.MethodPost: route(s.beginRestore)}))

@@ -103,6 +103,7 @@ const (
 type Server struct {
 	cfg     Config
 	handler http.Handler
+	copies  *copyTracker
 }
 
 // New validates cfg and returns a Server.
@@ -116,7 +117,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{cfg: cfg}
+	s := &Server{cfg: cfg, copies: newCopyTracker()}
 	s.handler = s.routes()
 	return s, nil
 }
