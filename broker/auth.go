@@ -225,10 +225,23 @@ func (b *Broker) openAuth(context.Context) error {
 	return b.openKubernetes()
 }
 
-// keysCheck returns a readiness check that lists unusable key files and unreachable OIDC issuers. The broker stays
-// ready, because it uses the last valid keys until it restarts.
+// tenantsWithoutKeys reloads the key files that have changed, and returns the tenants whose key set is empty.
+func (b *Broker) tenantsWithoutKeys() (tenants []string) {
+	for _, tenant := range slices.Sorted(maps.Keys(b.cfg.Auth.Keys)) {
+		if set, err := b.keys.files.KeySet(tenant); err == nil && len(set.Keys()) == 0 {
+			tenants = append(tenants, tenant)
+		}
+	}
+	return tenants
+}
+
+// keysCheck returns a readiness check that lists empty key sets, unusable key files and unreachable OIDC issuers. The
+// broker stays ready, because it uses the last valid keys until it restarts.
 func (b *Broker) keysCheck() admin.Check {
 	var texts []string
+	if tenants := b.keylessTenants.Load(); tenants != nil && len(*tenants) > 0 {
+		texts = append(texts, "all signed tokens are rejected for tenants whose key file has no Ed25519 key: "+strings.Join(*tenants, ", "))
+	}
 	if b.keys.files != nil {
 		problems := b.keys.files.Problems()
 		for _, tenant := range slices.Sorted(maps.Keys(problems)) {

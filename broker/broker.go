@@ -43,10 +43,13 @@ type Broker struct {
 	metrics *metrics.Metrics
 	memory  *memory.Budget
 
-	lock       *datadir.Lock // nil without a data directory
-	reserve    *datadir.Reserve
-	clock      *wallclock.Clock
-	keys       keySource
+	lock    *datadir.Lock // nil without a data directory
+	reserve *datadir.Reserve
+	clock   *wallclock.Clock
+	keys    keySource
+	// keylessTenants is the result of tenantsWithoutKeys at the last check, so that probes read no files.
+	keylessTenants atomic.Pointer[[]string]
+
 	verifier   *auth.Verifier
 	kubernetes *kubernetesAuth // nil without auth.kubernetes
 	oidc       *oidc.Verifier  // nil without auth.oidc

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"context"
+	"log/slog"
+	"slices"
 	"time"
 
 	"felix.dev/felix/internal/base/background"
@@ -12,6 +14,7 @@ const reloadCheckInterval = 15 * time.Second
 // watchReloads starts the goroutine that reports key and certificate files that cannot be reloaded. The broker otherwise
 // reads them only when a client or peer needs them, and then continues with their last valid version.
 func (b *Broker) watchReloads(context.Context) error {
+	b.checkReloads()
 	b.tasks.Go(func() {
 		ticker := time.NewTicker(reloadCheckInterval)
 		defer ticker.Stop()
@@ -31,8 +34,12 @@ func (b *Broker) watchReloads(context.Context) error {
 func (b *Broker) checkReloads() {
 	report := func(setting string, err error) { b.background.Report(background.FileReload, setting, err) }
 	if files := b.keys.files; files != nil {
-		for tenant := range b.cfg.Auth.Keys {
-			_, _ = files.KeySet(tenant) // checks the file; the tenant is known
+		tenants := b.tenantsWithoutKeys()
+		before := b.keylessTenants.Swap(&tenants)
+		for _, tenant := range tenants {
+			if before == nil || !slices.Contains(*before, tenant) {
+				b.log.Warn("key file has no Ed25519 key, so all of the tenant's signed tokens are rejected", slog.String("tenant", tenant))
+			}
 		}
 		problems := files.Problems()
 		for tenant := range b.cfg.Auth.Keys {

@@ -18,15 +18,15 @@ const (
 	copyPause = time.Minute
 	// copyReminder is the interval between the audit lines of a copy that never ends, such as a mirror's.
 	copyReminder = time.Hour
-	// maxCopies limits copyTracker to about 3 MiB. A forgotten copy only gets another line.
-	maxCopies = 16384
+	// maxCopies limits copyTracker to about 12 MiB. A forgotten copy only gets another line.
+	maxCopies = 65536
 )
 
 // copyTracker groups the page reads of a backup or mirror into copies, so that each copy has one audit line instead of
 // one for each page. The broker decides this itself, because a caller must not be able to avoid the line.
 type copyTracker struct {
 	mu sync.Mutex
-	// audited is the time of each copy's last line, by a hash of the caller, its host and the stream. Guarded by mu.
+	// audited is the time of each copy's last line, by a hash of the caller, its host and the stream's incarnation. Guarded by mu.
 	audited *ttlcache.Cache[[sha256.Size]byte, time.Time]
 }
 
@@ -35,9 +35,9 @@ func newCopyTracker() *copyTracker {
 }
 
 // needsLine records the read that e describes, and reports whether to write e.
-func (t *copyTracker) needsLine(e *audit.Entry, now time.Time) bool {
+func (t *copyTracker) needsLine(e *audit.Entry, incarnation string, now time.Time) bool {
 	host, _, _ := net.SplitHostPort(e.Remote) // one copy uses several connections
-	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", e.Tenant, e.Subject, host, e.Object))
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %q", e.Tenant, e.Subject, host, e.Object, incarnation))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last, continues := t.audited.Get(key, now)
@@ -49,19 +49,36 @@ func (t *copyTracker) needsLine(e *audit.Entry, now time.Time) bool {
 	return due
 }
 
-// copyRequest is shardRequest for a route that returns a shard's records or state. It writes the audit line before the
-// caller receives any data.
+// copyRequest is shardRequest for a route that returns a shard's records or state. A read that succeeds writes the audit
+// line before the caller receives any data.
 func (s *Server) copyRequest(slots *transferSlots, read func(http.ResponseWriter, *http.Request, ShardRef) error) func(http.ResponseWriter, *http.Request, Principal) error {
 	return func(w http.ResponseWriter, r *http.Request, p Principal) error {
-		return shardRequest(slots, func(w http.ResponseWriter, r *http.Request, shard ShardRef) error {
-			line := auditRecord{Entry: audit.Entry{
-				Action: "stream.copy", Object: shard.Name.String(), Remote: r.RemoteAddr, Protocol: "admin", Result: audit.OK,
-			}}
-			line.setCaller(p)
-			if s.copies.needsLine(&line.Entry, time.Now()) {
-				line.Write(r.Context(), s.cfg.Log)
-			}
-			return read(w, r, shard)
-		}, auth.StreamSubscribe)(w, r, p)
+		audited := func(w http.ResponseWriter, r *http.Request, shard ShardRef) error {
+			return read(observedWriter{w, func() { s.auditCopy(r, p, shard) }}, r, shard)
+		}
+		return shardRequest(slots, audited, auth.StreamSubscribe)(w, r, p)
 	}
+}
+
+func (s *Server) auditCopy(r *http.Request, p Principal, shard ShardRef) {
+	line := auditRecord{Entry: audit.Entry{
+		Action: "stream.copy", Object: shard.Name.String(), Remote: r.RemoteAddr, Protocol: "admin", Result: audit.OK,
+	}}
+	line.setCaller(p)
+	if s.copies.needsLine(&line.Entry, shard.Incarnation, time.Now()) {
+		line.Write(r.Context(), s.cfg.Log)
+	}
+}
+
+// observedWriter calls beforeWrite before it sends a part of the response's body.
+type observedWriter struct {
+	http.ResponseWriter
+
+	beforeWrite func()
+}
+
+// Write implements http.ResponseWriter.
+func (w observedWriter) Write(body []byte) (int, error) {
+	w.beforeWrite()
+	return w.ResponseWriter.Write(body)
 }

@@ -17,6 +17,9 @@ func TestCopyOfAStreamHasOneAuditLine(t *testing.T) {
 	if lines := read("0/log?incarnation=1", s.token(systemTenant, "stream.read:*")); lines != nil {
 		t.Errorf("read without the permission: got lines %v, want none", lines)
 	}
+	if lines := read("0/log?incarnation=1&from=x", s.administrator()); lines != nil {
+		t.Errorf("failed read: got lines %v, want none", lines)
+	}
 	wantLine(t, read("0/log?incarnation=1", s.administrator()), map[string]any{
 		"audit": true, "action": "stream.copy", "object": "shop/default/orders", "subject": "alice", "result": "ok",
 	})
@@ -25,6 +28,7 @@ func TestCopyOfAStreamHasOneAuditLine(t *testing.T) {
 			t.Errorf("read of %s in the same copy: got lines %v, want none", path, lines)
 		}
 	}
+	wantLine(t, read("0/log?incarnation=2", s.administrator()), map[string]any{"action": "stream.copy"})
 }
 
 func TestReadsAreGroupedIntoCopies(t *testing.T) {
@@ -45,11 +49,11 @@ func TestReadsAreGroupedIntoCopies(t *testing.T) {
 		{"a mirror for two hours", func(*audit.Entry) {}, 10 * time.Second, 720, 2},
 	} {
 		copies, now, next, got := newCopyTracker(), time.Now(), first, 0
-		copies.needsLine(&first, now)
+		copies.needsLine(&first, "1", now)
 		c.change(&next)
 		for range c.reads {
 			now = now.Add(c.every)
-			if copies.needsLine(&next, now) {
+			if copies.needsLine(&next, "1", now) {
 				got++
 			}
 		}

@@ -59,8 +59,7 @@ func ParseKeyFlag(s string) (tenant, path string, err error) {
 const maxKeyFileBytes = 1 << 20
 
 // FileKeys is a KeySource that reads one JWKS file per tenant and reloads it on change. The empty set {"keys":[]}
-// rejects all of a tenant's tokens. If a file becomes unreadable or invalid, or lists only keys of other types, its
-// previous keys stay in use.
+// rejects all of a tenant's tokens. If a file becomes unreadable or invalid, its previous keys stay in use.
 type FileKeys struct {
 	files map[string]*reload.Value[*KeySet] // each tenant's reloadable key file
 }
@@ -97,6 +96,7 @@ func (c FileKeysConfig) keyFile(tenant string) *reload.Value[*KeySet] {
 		return fmt.Errorf("auth: key file of tenant %s: %w", tenant, err)
 	}
 	var reported error
+	var loaded bool
 	return reload.New(reload.Config[*KeySet]{
 		Paths: []string{path}, Interval: c.Every, Now: c.Now,
 		Stat: func(path string) (fs.FileInfo, error) {
@@ -112,12 +112,15 @@ func (c FileKeysConfig) keyFile(tenant string) *reload.Value[*KeySet] {
 		},
 		Parse: func(data [][]byte) (*KeySet, error) {
 			set, err := ParseJWKS(data[0])
-			if errors.Is(err, errEmptySet) {
-				return new(KeySet), nil
+			// A set with only other key types is a mistake at start-up. Later, it also withdraws the keys in use.
+			withdrawn := loaded && errors.Is(err, errOnlyOtherKeys)
+			if withdrawn || errors.Is(err, errEmptySet) {
+				set, err = new(KeySet), nil
 			}
 			if err != nil {
 				return nil, wrap(fmt.Errorf("%s: %w", path, err))
 			}
+			loaded = true
 			return set, nil
 		},
 		OnChange: func(_ *KeySet, err error) {

@@ -213,6 +213,20 @@ func TestInvalidFileRetainsKeys(t *testing.T) {
 	}
 }
 
+func TestSetWithOnlyOtherKeysWithdrawsKeys(t *testing.T) {
+	d := newKeyDir(t)
+	d.write(newKey(t))
+	f := d.mustOpen()
+	d.writeText(`{"keys":[{"kty":"RSA"}]}`)
+	d.now = d.now.Add(time.Second)
+	if set, err := f.KeySet("t1"); err != nil || len(set.Keys()) != 0 {
+		t.Errorf("KeySet after the reload: got %v, %v, want no keys", set, err)
+	}
+	if _, err := d.open(); !errors.Is(err, errOnlyOtherKeys) {
+		t.Errorf("NewFileKeys: got %v, want %v", err, errOnlyOtherKeys)
+	}
+}
+
 func TestInvalidFileAtStartIsAnError(t *testing.T) {
 	d := newKeyDir(t)
 	if _, err := d.open(); !errors.Is(err, fs.ErrNotExist) {

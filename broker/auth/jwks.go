@@ -26,8 +26,11 @@ type jwks struct {
 	Keys []jwk `json:"keys"`
 }
 
-// errEmptySet is the error of ParseJWKS for a valid set that lists no keys at all.
-var errEmptySet = errors.New("jwks: no Ed25519 signature key in the set, which is empty")
+// Errors of ParseJWKS for a valid set without a usable key.
+var (
+	errEmptySet      = errors.New("jwks: no Ed25519 signature key in the set, which is empty")
+	errOnlyOtherKeys = errors.New("jwks: no Ed25519 signature key in the set")
+)
 
 // ParseJWKS parses a JWK set. As the standard requires, it skips keys of other types, curves or uses. It rejects a set
 // that has no usable key, and one that contains a private key, because JWKS files are not kept secret.
@@ -40,7 +43,10 @@ func ParseJWKS(data []byte) (*KeySet, error) {
 	if err := json.Unmarshal(data, &doc); err != nil {
 		return nil, fmt.Errorf("jwks: %w", err)
 	}
-	if doc.Keys != nil && len(doc.Keys) == 0 {
+	if doc.Keys == nil {
+		return nil, errors.New(`jwks: no Ed25519 signature key: the member "keys" is missing`)
+	}
+	if len(doc.Keys) == 0 {
 		return nil, errEmptySet
 	}
 	keys := make([]Key, 0, len(doc.Keys))
@@ -58,7 +64,7 @@ func ParseJWKS(data []byte) (*KeySet, error) {
 		keys = append(keys, Key{ID: k.ID, Public: x})
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("jwks: no Ed25519 signature key in the set")
+		return nil, errOnlyOtherKeys
 	}
 	set, err := NewKeySet(keys...)
 	if err != nil {

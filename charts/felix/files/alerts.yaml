@@ -194,7 +194,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Broker {{ $labels.namespace }}/{{ $labels.pod }} cannot fetch the keys of {{ $value }} OIDC issuers.
-          description: Tokens signed with a new key are rejected. After a restart, the broker rejects all tokens of these issuers. Check the broker log.
+          description: Tokens signed with a new key are rejected. After a restart, or if an issuer lists no usable key, the broker rejects all its tokens. Check the broker log.
           runbook: docs/operations/alerts.md#felixoidckeysunavailable
       - alert: FelixRevocationListStale
         expr: felix_revocation_list_age_seconds > 60

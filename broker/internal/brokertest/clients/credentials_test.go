@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -118,6 +119,9 @@ func TestEmptyKeySetRejectsEveryToken(t *testing.T) {
 		n.Stop()
 		n.Start()
 		wantAccess("after a restart with an empty key set", false)
+		if got := parts.Of(n.Broker()).KeysCheck().Message; !strings.Contains(got, "no Ed25519 key: "+simcluster.Tenant) {
+			t.Errorf("readiness with an empty key set: got %q, want the tenant's name", got)
+		}
 		testkit.Must(t, os.WriteFile(file, keys, 0o600))
 		wantAccess("after the key's return", true)
 	})
