@@ -8,6 +8,6 @@ make bin/felix
 hack/need.sh postgres
 export RACE=0
 case $SUITE in
-compat) hack/test.sh -tags compat -count=1 -parallel 4 -timeout 35m ./test/release/compat/... "$@" ;;
+compat) hack/test.sh -tags compat -count=1 -parallel 6 -timeout 35m ./test/release/compat/... "$@" ;;
 clients-upgrade) hack/test.sh -tags compat,conformance -count=1 -timeout 28m -run PublishedClients ./test/release/compat "$@" ;;
 esac
