@@ -201,6 +201,11 @@ type StreamDefaults struct {
 	// Fsync is "Always" (default), to sync before each acknowledgement, or "Interval", to sync once per FsyncEvery.
 	Fsync      string   `json:"fsync,omitempty"`
 	FsyncEvery Duration `json:"fsync_every,omitzero"`
+	// CompactionWait is the age up to which compaction leaves a record to the consumer groups that have not finished it.
+	// Defaults to 24h.
+	CompactionWait Duration `json:"compaction_wait,omitzero"`
+	// CompactionWaitBytes limits the size of those records in each shard. Defaults to 1 GiB.
+	CompactionWaitBytes int64 `json:"compaction_wait_bytes,omitempty"`
 }
 
 // Egress configures how records are written to subscribers. egress.Config describes each field.
@@ -333,6 +338,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Streams.FsyncEvery < 0 || c.Streams.SegmentBytes < 0 || c.ShutdownTimeout < 0 {
 		fail("streams.fsync_every, streams.segment_bytes and shutdown_timeout must not be negative")
+	}
+	if c.Streams.CompactionWait < 0 || c.Streams.CompactionWaitBytes < 0 {
+		fail("streams.compaction_wait and streams.compaction_wait_bytes must not be negative")
 	}
 	if n := c.Limits.MemoryBytes; n > 0 && n < minMemoryBytes {
 		fail("limits.memory_bytes %d: must be at least 16MiB", n)

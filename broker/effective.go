@@ -34,11 +34,12 @@ func (c Config) Effective() Config {
 	shard, s := c.shardConfig(), &c.Streams
 	shard = shard.WithDefaults()
 	log := seglog.Config{SegmentBytes: s.SegmentBytes, FsyncEvery: time.Duration(s.FsyncEvery)}.WithDefaults()
+	wait := s.groupWait()
 	*s = StreamDefaults{
 		TailBytes: shard.TailBytes, QueueEntries: shard.Queue.Entries, QueueBytes: shard.Queue.Bytes, OnFull: shard.Queue.OnFull.String(),
 		BlockTimeout: Duration(shard.BlockTimeout), PublishWait: Duration(shard.PublishWait), PollInterval: Duration(shard.PollInterval),
 		BatchEvents: shard.BatchEvents, BatchBytes: shard.BatchBytes, SegmentBytes: log.SegmentBytes,
-		Fsync: s.Fsync, FsyncEvery: Duration(log.FsyncEvery),
+		Fsync: s.Fsync, FsyncEvery: Duration(log.FsyncEvery), CompactionWait: Duration(wait.Age), CompactionWaitBytes: wait.Bytes,
 	}
 
 	out, e := c.Egress.config().WithDefaults(), &c.Egress

@@ -1,12 +1,14 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/cleaner"
 	"felix.dev/felix/broker/internal/ops/adminapi"
@@ -43,12 +45,12 @@ func (b *Broker) startUpkeep(ctx context.Context) error {
 		b.expireRevocations(ctx)
 		b.checkSizes(ctx)
 	})
-	tasks.Go(func() {
-		cleaner.Run(ctx, cleaner.Config{Env: b.env, Streams: b.streams, Interval: b.cfg.Tuning.CompactionInterval, MapBytes: b.cfg.Tuning.CompactionMapBytes})
-	})
-	tasks.Go(func() {
-		cleaner.KeepTombstones(ctx, cleaner.Config{Env: b.env, Streams: b.streams, Interval: b.cfg.Tuning.CompactionInterval}, b.api)
-	})
+	cleaning := cleaner.Config{
+		Env: b.env, Streams: b.streams, Interval: b.cfg.Tuning.CompactionInterval, MapBytes: b.cfg.Tuning.CompactionMapBytes,
+		GroupWait: b.cfg.Streams.groupWait(),
+	}
+	tasks.Go(func() { cleaner.Run(ctx, cleaning, b.api) })
+	tasks.Go(func() { cleaner.KeepTombstones(ctx, cleaning, b.api) })
 	if b.cfg.Kafka != nil {
 		tasks.Go(func() { cleaner.IndexTimestamps(ctx, cleaner.Config{Env: b.env, Streams: b.streams}) })
 		if b.member != nil {
@@ -61,6 +63,14 @@ func (b *Broker) startUpkeep(ctx context.Context) error {
 		additions.Wait()
 	}
 	return nil
+}
+
+// groupWait returns the limits of compaction's wait for consumer groups.
+func (s *StreamDefaults) groupWait() compaction.GroupWait {
+	return compaction.GroupWait{
+		Age:   cmp.Or(time.Duration(s.CompactionWait), compaction.DefaultGroupWaitAge),
+		Bytes: cmp.Or(s.CompactionWaitBytes, compaction.DefaultGroupWaitBytes),
+	}
 }
 
 func (b *Broker) leadsMetadata() bool { return b.env.LeadsMetadata == nil || b.env.LeadsMetadata() }

@@ -105,7 +105,7 @@ type GroupInfo struct {
 
 	// Settings is also set on an added shard that the group has not polled yet, where Exists is false.
 	Settings GroupSettings
-	// Lost counts the records that retention or a trim removed before the group finished them. On a Quorum stream, it can
+	// Lost counts the records that retention, compaction or a trim removed before the group finished them. On a Quorum stream, it can
 	// be too high by one for each leader change among them.
 	Lost uint64
 	// Waiting counts the records that an ordered group has read and that wait for an earlier record of their key.

@@ -55,7 +55,7 @@ type ConsumerGroupShard struct {
 	Lag         uint64 `json:"lag"`
 	InFlight    uint64 `json:"in_flight"`
 	DeadLetters uint64 `json:"dead_letters"`
-	// Lost counts the records that retention or a trim removed before the group finished them. On a Quorum stream, it can
+	// Lost counts the records that retention, compaction or a trim removed before the group finished them. On a Quorum stream, it can
 	// be too high by one for each leader change among them.
 	Lost uint64 `json:"lost,omitempty"`
 }

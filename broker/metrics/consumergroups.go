@@ -26,7 +26,8 @@ var consumerGroupDescs = [...]*prometheus.Desc{
 }
 
 var consumerGroupLostDesc = newDesc("felix_consumer_group_lost_records_total",
-	"Records that retention or a trim removed before a consumer group finished them.", "stream", "group", "shard")
+	"Records that retention, compaction or a trim removed before a consumer group finished them. "+
+		"A Kafka group counts only compaction, since the shard was opened.", "stream", "group", "shard")
 
 // CollectConsumerGroups exports the states that the callback returns at each scrape. The callback must limit its waits.
 func (m *Metrics) CollectConsumerGroups(read func() []ConsumerGroupState) error {

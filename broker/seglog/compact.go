@@ -53,6 +53,9 @@ type CompactOptions struct {
 	Keep func(offset uint64) bool
 	// Resweep forces a pass from the start of the log, which removes the tombstones that Keep no longer exempts.
 	Resweep bool
+	// Positions are offsets in ascending order. Compact adds to RemovedBetween[i] the number of events that it has removed
+	// from Positions[i] up to the next position, even if it fails. The slices must have the same length.
+	Positions, RemovedBetween []uint64
 	// MapBytes limits the memory of the key map, 32 MiB by default. A pass covers one distinct key per 24 bytes.
 	MapBytes int64
 	// MaxPasses makes Compact return after that many passes. Zero means no limit.

@@ -21,11 +21,12 @@ type replacement struct {
 	path string
 	file vfs.File // nil once closed
 
-	buf             []byte // encoded records that follow the written ones
-	written, synced int64  // file positions
-	skipped         uint64 // removed offsets after the last encoded record
-	skippedTime     int64  // their latest append time
-	removed         uint64 // events that the replaced segments have and the replacement lacks
+	buf             []byte   // encoded records that follow the written ones
+	written, synced int64    // file positions
+	skipped         uint64   // removed offsets after the last encoded record
+	skippedTime     int64    // their latest append time
+	removed         uint64   // events that the replaced segments have and the replacement lacks
+	removedBetween  []uint64 // the replacement's part of CompactOptions.RemovedBetween
 }
 
 func (c *compactor) newReplacement(first *segment) (*replacement, error) {
@@ -35,6 +36,7 @@ func (c *compactor) newReplacement(first *segment) (*replacement, error) {
 	}
 	start := w.seg.first()
 	w.seg.idx, w.seg.replacing, w.buf = &index{end: start.pos, next: start.offset}, true, make([]byte, start.pos)
+	w.removedBetween = make([]uint64, len(c.opts.Positions))
 	var err error
 	if w.file, err = c.opts.FS.OpenFile(w.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, filePerm); err != nil {
 		return nil, c.l.wrapNonFatal("create a compacted segment", err)
@@ -49,6 +51,18 @@ func (w *replacement) next() uint64 { return w.seg.idx.next + w.skipped }
 func (w *replacement) skipTo(offset uint64, timeMicros int64) {
 	if offset > w.next() {
 		w.skipped, w.skippedTime = offset-w.seg.idx.next, max(w.skippedTime, timeMicros)
+	}
+}
+
+// countRemoved adds removed events to w.removedBetween.
+func (w *replacement) countRemoved(runs []eventRun) {
+	positions := w.c.opts.Positions
+	for _, run := range runs {
+		for offset := run.from; offset < run.to; offset++ {
+			if reached, _ := slices.BinarySearch(positions, offset+1); reached > 0 {
+				w.removedBetween[reached-1]++
+			}
+		}
 	}
 }
 
@@ -130,6 +144,9 @@ func (w *replacement) commit(ctx context.Context, old []*segment) error {
 	if replaced {
 		c.progress.FreedBytes += freed
 		c.progress.Removed += w.removed
+		for i, n := range w.removedBetween {
+			c.opts.RemovedBetween[i] += n
+		}
 		c.reportProgress()
 	}
 	return err

@@ -154,6 +154,7 @@ func (c *compactor) rewriteRecord(ctx context.Context, w *replacement, r *Record
 		}
 	}
 	w.removed += s.removed
+	w.countRemoved(s.removedRuns)
 	w.skipTo(r.Next(), r.TimeMicros)
 	return nil
 }
@@ -187,6 +188,9 @@ func (c *compactor) encodeSurvivors(r *Record, wide bool) (*survivors, error) {
 		case err != nil:
 		case removed > 0:
 			sliceRuns(events, part.Base, c.kept, s.add)
+			if len(c.opts.Positions) > 0 {
+				s.removedRuns = appendComplement(s.removedRuns, eventRun{part.Base, part.Base + uint64(events.Count)}, c.kept)
+			}
 		case r.Kind == KindSparse && part.Kind == KindEvents:
 			if events, err = wire.FrameRecords(part.Frame); err == nil {
 				s.add(part.Base, events)
@@ -198,6 +202,15 @@ func (c *compactor) encodeSurvivors(r *Record, wide bool) (*survivors, error) {
 		s.flush()
 	}
 	return s, err
+}
+
+// appendComplement appends the parts of all that are in none of its given runs.
+func appendComplement(out []eventRun, all eventRun, runs []eventRun) []eventRun {
+	for _, run := range runs {
+		out = append(out, eventRun{all.from, run.from})
+		all.from = run.to
+	}
+	return append(out, all)
 }
 
 // sliceRuns visits the given runs of a batch that starts at base. It halves the batch recursively, because slicing each

@@ -17,6 +17,8 @@ type survivors struct {
 	records []Record
 	bytes   int // of the records' bodies
 	removed uint64
+	// removedRuns has the removed events, if CompactOptions.Positions is set.
+	removedRuns []eventRun
 }
 
 func (s *survivors) add(base uint64, run wire.Records) {

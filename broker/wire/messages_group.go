@@ -385,7 +385,7 @@ type GroupInfo struct {
 	// polled yet, where Committed is nil. It is nil if the group does not exist or the broker does not apply policies.
 	Policy  *GroupPolicy `json:"policy,omitempty"`
 	Ordered bool         `json:"ordered,omitempty"`
-	// Lost counts all records that retention or a trim removed before the group finished them.
+	// Lost counts all records that retention, compaction or a trim removed before the group finished them.
 	Lost uint64 `json:"lost,omitempty"`
 	// Waiting counts the records of an ordered group that were read and wait for an earlier record of their key.
 	Waiting uint64 `json:"waiting,omitempty"`

@@ -2378,7 +2378,7 @@ components:
           type: integer
           format: uint64
         lost:
-          description: Records that retention or a trim removed before the group finished them. On a Quorum stream, it can be too high by one for each leader change among them.
+          description: Records that retention, compaction or a trim removed before the group finished them. On a Quorum stream, it can be too high by one for each leader change among them.
           type: integer
           format: uint64
         shards:
@@ -2417,7 +2417,7 @@ components:
           type: integer
           format: uint64
         lost:
-          description: Records that retention or a trim removed before the group finished them. On a Quorum stream, it can be too high by one for each leader change among them.
+          description: Records that retention, compaction or a trim removed before the group finished them. On a Quorum stream, it can be too high by one for each leader change among them.
           type: integer
           format: uint64
     GroupConfig:

@@ -84,7 +84,7 @@ func (a *app) groupDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe STREAM GROUP", Short: "Show a group's policy and its progress on each shard",
 		Long: `Show a group's policy and its progress on each shard. All records below COMMITTED are finished. LOST counts the
-records that retention or a trim removed before the group finished them.`,
+records that retention, compaction or a trim removed before the group finished them.`,
 		Example: "  felix group describe orders billing", Args: checkArgs(cobra.ExactArgs(2)),
 	}
 	output := outputFlag(cmd)

@@ -114,7 +114,7 @@ func describeCleaning(c admin.ShardCompaction) string {
 		return ""
 	}
 	if c.State == "paused" {
-		return fmt.Sprintf("paused at %d (%s)", c.CleanedOffset, c.Detail)
+		return fmt.Sprintf("paused at %d, %s pending (%s)", c.CleanedOffset, term.Bytes(uint64(c.PendingBytes)), c.Detail)
 	}
 	if c.State == "idle" && c.Detail != "" {
 		c.State = "failing"

@@ -50,7 +50,7 @@ func TestCreateWarnsIfCompactionStaysOff(t *testing.T) {
 }
 
 func TestDescribeInterruptedCompaction(t *testing.T) {
-	for state, want := range map[string]string{"idle": "failing at 0, 0 B pending, 0 B freed (cause)", "paused": "paused at 0 (cause)"} {
+	for state, want := range map[string]string{"idle": "failing at 0, 0 B pending, 0 B freed (cause)", "paused": "paused at 0, 0 B pending (cause)"} {
 		if got := describeCleaning(admin.ShardCompaction{State: state, Detail: "cause"}); got != want {
 			t.Errorf("describe state %s: got %q, want %q", state, got, want)
 		}

@@ -33,6 +33,18 @@ var regressions = []bug{
 
 	// Replication and compaction.
 	{
+		"compaction-ignores-groups",
+		scripted("broker/internal/brokertest/storage", "TestCompactionWaitsForConsumerGroups"), "broker/internal/base/compaction/hold.go",
+		"h != nil && h.End < d.End",
+		"${0} && !BUG",
+	},
+	{
+		"held-tombstones-cause-eviction",
+		scripted("broker/internal/brokertest/storage", "TestAbandonedGroupMakesTheSizeLimitEvictNothing"), "broker/internal/lifecycle/cleaner/decide.go",
+		"policy.Hold.Restricts(s.measured.Dirty)",
+		"${0} && !BUG",
+	},
+	{
 		"needed-tombstone-expires",
 		explorer("TestExploreKeyOrder"), "broker/internal/lifecycle/cleaner/pass.go",
 		"kept.Contains(offset)",

@@ -26,7 +26,7 @@ type Status struct {
 	// CountedBytes is the size that counts toward a size limit.
 	CountedBytes int64
 	Running      bool
-	// Paused is the reason that the cleaner skips the shard, or "".
+	// Paused is the reason that the cleaner skips the shard or a part of it, or "".
 	Paused string
 	// Stalled is set if attempts have failed or a pass has hung for StallAfter. Error is that of the last attempt, or "".
 	Stalled bool
@@ -39,9 +39,10 @@ type Status struct {
 
 // Control lets a shard's owner exclude the cleaner, and holds the cleaner's status. The zero value is ready to use.
 type Control struct {
-	status     atomic.Pointer[Status]
-	progressAt atomic.Pointer[time.Time] // nil unless a pass is running
-	copiedAt   atomic.Pointer[time.Time]
+	status      atomic.Pointer[Status]
+	progressAt  atomic.Pointer[time.Time] // nil unless a pass is running
+	copiedAt    atomic.Pointer[time.Time]
+	kafkaLosses atomic.Pointer[map[string]uint64]
 
 	mu     sync.Mutex
 	pauses int
@@ -80,6 +81,18 @@ func (c *Control) SetStatus(s Status) {
 		c.status.Store(new(s))
 	}
 }
+
+// KafkaLosses returns, for each Kafka group, the number of records that this copy has removed ahead of the group's
+// committed offset since the shard was opened. The caller must not modify the result.
+func (c *Control) KafkaLosses() map[string]uint64 {
+	if lost := c.kafkaLosses.Load(); lost != nil {
+		return *lost
+	}
+	return nil
+}
+
+// SetKafkaLosses replaces the result of KafkaLosses.
+func (c *Control) SetKafkaLosses(lost map[string]uint64) { c.kafkaLosses.Store(&lost) }
 
 // Run calls pass, unless the shard is paused. Pause cancels its context. Calls must not overlap.
 func (c *Control) Run(ctx context.Context, pass func(context.Context) error) error {

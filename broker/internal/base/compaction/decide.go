@@ -22,6 +22,8 @@ type Dirty struct {
 	YoungBytes int64
 	// FirstMicros is the append time of the first of the records.
 	FirstMicros int64
+
+	heldBytes int64 // the size of the records that Policy.Hold has excluded from Bytes
 }
 
 // Policy is a stream's settings at one moment. The times are in Unix microseconds.
@@ -40,6 +42,8 @@ type Policy struct {
 	ExpiredMicros int64
 	// Checked is shardstate.Kept.Checked, or nil if a tombstone cannot delete a value in another shard.
 	Checked *uint64
+	// Hold is what consumer groups still need, or nil if there are none.
+	Hold *Hold
 }
 
 // CapAtChecked lowers an offset to the one below which tombstones may begin or end their lifetime.
@@ -53,20 +57,41 @@ func (p Policy) CapAtChecked(offset uint64) uint64 {
 // nearLimit reports whether a pass should free space before the size limit rejects or deletes records. While more records
 // become due, an eighth of the limit must be dirty, so that a permanently full log is not rewritten continuously.
 func (p Policy) nearLimit(d Dirty) bool {
-	near := p.LimitBytes > 0 && d.CleanBytes+d.Bytes+d.YoungBytes >= p.LimitBytes-p.LimitBytes/4
-	return near && (p.NewLimit && d.CleanBytes+d.Bytes+d.YoungBytes > p.LimitBytes || p.Quiet && d.YoungBytes == 0 || d.Bytes >= p.LimitBytes/8)
+	total := d.CleanBytes + d.Bytes + d.heldBytes + d.YoungBytes
+	near := p.LimitBytes > 0 && total >= p.LimitBytes-p.LimitBytes/4
+	mayEvict := p.NewLimit && total > p.LimitBytes && d.heldBytes == 0
+	return near && (mayEvict || p.Quiet && d.YoungBytes == 0 || d.Bytes >= p.LimitBytes/8)
+}
+
+// worthAPass reports whether enough of the log is dirty. A pass can also copy held records, because they share a segment
+// with the dirty ones.
+func (p Policy) worthAPass(d Dirty) bool {
+	if p.Quiet && d.Bytes >= (d.CleanBytes+d.heldBytes)/quietDivisor {
+		return true
+	}
+	return d.Bytes >= max(d.CleanBytes, d.heldBytes/quietDivisor, p.MinBytes)
 }
 
 // Decide returns the offsets that a shard's leader should commit once it has cleaned its log up to the current ones. It
 // reports whether a command is needed, which may only start the lifetime of tombstones.
 func Decide(current shardstate.Compaction, d Dirty, p Policy) (before, tombstonesBefore uint64, changed bool) {
 	before = current.Before
-	if d.Bytes >= max(d.CleanBytes, p.MinBytes) || p.Quiet && d.Bytes >= d.CleanBytes/quietDivisor || d.FirstMicros < p.OverdueMicros || p.nearLimit(d) {
+	d = p.Hold.exclude(d)
+	if p.worthAPass(d) || d.FirstMicros < p.OverdueMicros || p.nearLimit(d) {
 		before = max(before, d.End)
 	}
 	// The newest event stays even if it is a tombstone, because Kafka clients hang if a fetch below the end returns nothing.
 	// So does the last offset of the decision, at which a copy may end.
 	last := max(min(before, cmp.Or(d.EventsEnd, before)), 1) - 1
+	if p.Hold != nil {
+		last = min(last, p.Hold.TombstonesEnd)
+	}
 	tombstonesBefore = max(current.TombstonesBefore, min(current.DueBefore(p.ExpiredMicros), p.CapAtChecked(last)))
 	return before, tombstonesBefore, before != current.Before || tombstonesBefore != current.TombstonesBefore || current.AgingBefore() < p.CapAtChecked(current.Before)
+}
+
+// Removes reports whether Decide would raise an offset.
+func (p Policy) Removes(current shardstate.Compaction, d Dirty) bool {
+	before, tombstonesBefore, _ := Decide(current, d, p)
+	return before > current.Before || tombstonesBefore > current.TombstonesBefore
 }

@@ -336,3 +336,29 @@ func TestMovedShardKeepsAndReleasesItsTombstones(t *testing.T) {
 		s.wantAfter(2*untilPurged, "s", 0, "end=2")
 	})
 }
+
+func TestKeptTombstoneWaitsForAConsumerGroup(t *testing.T) {
+	simulateSpreadTable(t, 1, admin.StreamSpec{Durability: "Durable", Shards: 2}, func(t *testing.T, s *spreadTable) {
+		s.write(1, "cy=1")
+		s.write(0, "cy end=1")
+		s.wantAfter(2*untilPurged, "s", 0, "cy end=1")
+		settings := briefTombstones()
+		settings.MaxLag = 0
+		brokertest.ReplaceCompaction(t, s.entry.Admin(), settings)
+		g := s.entry.Client().Group(brokertest.StreamOf("s"), "workers")
+		_, _, err := g.CreateWith(t.Context(), client.GroupConfig{Start: new(client.Earliest())})
+		testkit.Must(t, err)
+		s.write(1, "cy=2")
+		deliveries, err := g.Poll(t.Context(), 1, client.PollOptions{MaxRecords: 2})
+		testkit.Must(t, err)
+		for _, d := range deliveries {
+			testkit.Must(t, g.Ack(t.Context(), d))
+		}
+		s.wantAfter(untilPurged, "s", 1, "cy=2")
+		s.wantAfter(2*untilPurged, "s", 0, "cy end=1")
+		for _, d := range brokertest.PollFor(t, g, 0, 1) {
+			testkit.Must(t, g.Ack(t.Context(), d))
+		}
+		s.wantAfter(untilPurged, "s", 0, "end=1")
+	})
+}

@@ -20,7 +20,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func simulateCleaner(t *testing.T, durability string, settings admin.Compaction, test func(*testing.T, brokertest.CleanerFixture)) {
+func simulateCleaner(t *testing.T, durability string, settings admin.Compaction, test func(*testing.T, brokertest.CleanerFixture), change ...func(*broker.Config)) {
 	t.Helper()
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -28,6 +28,9 @@ func simulateCleaner(t *testing.T, durability string, settings admin.Compaction,
 		tune := func(cfg *broker.Config) {
 			brokertest.SmallFiles(cfg)
 			cfg.Tuning.CompactionInterval, cfg.Tuning.CompactionMapBytes = 500*time.Millisecond, 256
+			for _, c := range change {
+				c(cfg)
+			}
 		}
 		if durability == "Quorum" {
 			for _, name := range []string{"a", "b", "z"} {

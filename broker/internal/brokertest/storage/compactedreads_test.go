@@ -188,7 +188,7 @@ func TestReadersSkipCompactedOffsets(t *testing.T) {
 	})
 }
 
-func TestGroupsFinishCompactedRecordsWithoutLoss(t *testing.T) {
+func TestGroupsCountReplacedRecordsWithoutASignal(t *testing.T) {
 	simulateSparseStream(t, func(t *testing.T, s *sparseStream) {
 		ctx := t.Context()
 		s.publish("a", "b", "c", "a", "kept", "a")
@@ -215,6 +215,9 @@ func TestGroupsFinishCompactedRecordsWithoutLoss(t *testing.T) {
 					}
 					testkit.Must(t, g.Ack(ctx, d))
 				}
+			}
+			if info, err := g.Describe(ctx, 0); err != nil || info.Lost != 4 { // the rejected record, and offsets 3, 5 and 6
+				t.Errorf("describe with ordered %t: got %+v, %v; want 4 lost", ordered, info, err)
 			}
 			slices.Sort(got)
 			s.want(fmt.Sprint("deliveries, ordered ", ordered), got, s.survivors(0))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -48,13 +49,19 @@ type Config struct {
 	Interval time.Duration
 	// MapBytes limits the key map of a pass. Defaults to a share of the memory budget.
 	MapBytes int64
+	// GroupWait limits the wait for the consumer groups of each shard.
+	GroupWait compaction.GroupWait
 }
 
 type cleaner struct {
 	Config
 
+	finder GroupFinder
 	shards map[*backend.Shard]*shard
+	groups map[string]*streamGroups // by incarnation
 	round  uint64
+	// dirtyBytes is the size of the uncompacted records of all shards, except those that a minimum lag is known to protect.
+	dirtyBytes int64
 
 	interrupted *shard // the shard whose pass waits for visitUrgent, or nil
 	missedWake  bool   // whether visitUrgent has received from CompactionDue in this round
@@ -76,6 +83,13 @@ type shard struct {
 	limit     sizeLimit
 	counted   sizeBasis
 
+	stored         []groupPosition // the result of storedPositions at storedRevision
+	storedRevision uint64
+	held           heldRange
+	waitsFor       string // describes the group that prevented the last decision, or is ""
+	exceeded       string // names the limit that last ended a wait
+	warnedAt       time.Time
+
 	kept          shardstate.Kept // read after status.TombstonesBefore
 	sweptReleases uint64          // kept.Releases at the last pass; a restart repeats that pass
 
@@ -92,9 +106,9 @@ type extent struct {
 func (s *shard) subject() string { return fmt.Sprintf("%s shard %d", s.name, s.index) }
 
 // Run compacts the shards of the streams that enable it, until ctx ends.
-func Run(ctx context.Context, cfg Config) {
+func Run(ctx context.Context, cfg Config, finder GroupFinder) {
 	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
-	c := &cleaner{Config: cfg, shards: map[*backend.Shard]*shard{}}
+	c := &cleaner{Config: cfg, finder: finder, shards: map[*backend.Shard]*shard{}, groups: map[string]*streamGroups{}}
 	for sleep.UntilWoken(ctx, c.Interval, c.CompactionDue) == nil {
 		for unfinished := true; unfinished || c.missedWake; {
 			unfinished, c.missedWake = false, false
@@ -108,6 +122,7 @@ func Run(ctx context.Context, cfg Config) {
 // findShards returns the local shards that enable compaction or must catch up, and forgets all others.
 func (c *cleaner) findShards() (found []*shard) {
 	c.round++
+	c.dirtyBytes = 0
 	for st := range c.Streams.All() {
 		for i, k := range st.LocalShards() {
 			if k.Segments == nil || !st.Entry.Spec.Compaction.Enabled && !mustCatchUp(k) {
@@ -121,8 +136,13 @@ func (c *cleaner) findShards() (found []*shard) {
 				c.shards[k] = s
 			}
 			s.round, found = c.round, append(found, s)
+			c.dirtyBytes += s.releasableBytes()
+			if known := c.groups[s.incarnation]; known != nil {
+				known.round = c.round
+			}
 		}
 	}
+	maps.DeleteFunc(c.groups, func(_ string, known *streamGroups) bool { return known.round != c.round })
 	for k, s := range c.shards {
 		if s.round != c.round {
 			c.report(s, pauseDisabled)
@@ -148,6 +168,8 @@ func (c *cleaner) visit(ctx context.Context, s *shard) (unfinished bool) {
 		c.applySizeLimit(s)
 		return false
 	}
+	c.forgetDeletedGroups(s)
+	s.waitsFor = ""
 	before := s.extent.marks
 	settings, err := c.settings(s)
 	if err == nil && settings.Enabled && s.settled() {
@@ -238,6 +260,9 @@ func (c *cleaner) report(s *shard, err error) {
 		reason = pauseIncomplete
 	}
 	s.status.Paused = string(reason)
+	if err == nil {
+		s.status.Paused = s.waitsFor
+	}
 	switch now := time.Now(); {
 	case err != nil && reason == "":
 		if s.failingSince.IsZero() {

@@ -34,16 +34,21 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	if !s.Leads() {
 		return nil
 	}
-	err := s.measure(ctx, settings.MinLag)
+	state := s.Tables()
+	current := state.Compaction()
+	policy, err := c.prepare(ctx, s, settings, state)
 	if _, trimmed := errors.AsType[*stream.CursorError](err); trimmed {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("measure the uncompacted records: %w", err)
+		return err
 	}
-	state := s.Tables()
-	current := state.Compaction()
-	policy := c.policy(s, settings)
+	// Held records can replace or delete compacted ones, so the size limit must remove nothing until they are compacted too.
+	decidedLimit := policy.LimitBytes
+	if policy.Hold.Restricts(s.measured.Dirty) {
+		decidedLimit = 0
+		s.limit.suspend()
+	}
 	before, tombstones, changed := compaction.Decide(current, s.measured.Dirty, policy)
 	cleaned := policy.CapAtChecked(s.extent.marks.Cleaned)
 	if role := state.Role(); role.Standby { // remove only what the source has removed
@@ -52,7 +57,7 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 		changed = tombstones > current.TombstonesBefore || current.AgingBefore() < before
 	}
 	if !changed {
-		s.limit.decided = policy.LimitBytes
+		s.limit.decided = decidedLimit
 		return nil
 	}
 	if confirmed, err := c.confirmSettings(ctx, s); err != nil || confirmed != settings || policy.Checked == nil && c.awaitsCheck(s) {
@@ -65,10 +70,28 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 		return fmt.Errorf("commit the compaction offsets: %w", err)
 	}
 	if err == nil {
-		s.limit.decided = policy.LimitBytes
+		s.limit.decided = decidedLimit
 	}
 	s.observe()
 	return nil
+}
+
+// prepare updates s.measured and returns the policy for a decision. It consults the consumer groups only if the decision
+// would otherwise remove records.
+func (c *cleaner) prepare(ctx context.Context, s *shard, settings catalog.Compaction, state *shardstate.State) (compaction.Policy, error) {
+	if err := s.measure(ctx, settings.MinLag); err != nil {
+		return compaction.Policy{}, fmt.Errorf("measure the uncompacted records: %w", err)
+	}
+	policy, current := c.policy(s, settings), state.Compaction()
+	if !policy.Removes(current, s.measured.Dirty) || state.Role().Standby { // a standby's source has waited for the groups
+		return policy, nil
+	}
+	hold, slowest, err := c.holdForGroups(ctx, s, policy.ExpiredMicros)
+	policy.Hold = hold
+	if hold != nil && !policy.Removes(current, s.measured.Dirty) {
+		s.waitsFor = slowest.describeWait()
+	}
+	return policy, err
 }
 
 // awaitsCheck reports whether the shard's tombstones may delete values in other shards.
@@ -146,9 +169,9 @@ func (s *shard) dirtyBefore(ctx context.Context, cutoff int64) (d compaction.Dir
 
 // timeAt returns the append time of the first event from offset on, or math.MaxInt64 if there is none.
 func (s *shard) timeAt(ctx context.Context, offset uint64) (int64, error) {
-	records, _, err := s.Read(ctx, stream.ReadOptions{From: offset, MaxRecords: 1, MaxBytes: 1})
-	if len(records) == 0 {
+	first, err := s.firstEvent(ctx, offset)
+	if first == nil {
 		return math.MaxInt64, err
 	}
-	return records[0].TimeMicros, nil
+	return first.TimeMicros, nil
 }

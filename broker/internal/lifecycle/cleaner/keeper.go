@@ -129,6 +129,9 @@ func (k *keeper) review(ctx context.Context, e *catalog.Entry, s *keptShard) err
 		return err
 	}
 	expired := s.Cutoff(e.Spec.Compaction.TombstoneLifetime)
+	if n := len(old.Ranges); n > 0 {
+		expired = expired.Add(-k.releaseDelay(e, s.Shard, old.Ranges[n-1].To))
+	}
 	review := compaction.NewReview(compaction.Coalesce(old, s.Segments.CompactionMarks().Swept), decided.TombstonesBefore, cleaned, s.Now().UnixMicro(), expired.UnixMicro())
 	search := tombstoneSearch{keeper: k, entry: e, shard: s, review: review, surveyed: map[uint32]bool{}}
 	if err := search.run(ctx); err != nil {

@@ -59,6 +59,8 @@ func (c *cleaner) clean(ctx context.Context, s *shard) error {
 	}
 	defer c.Memory.Release(memory.Replication, reserved)
 
+	reportLosses := c.countLosses(s, &o)
+	defer reportLosses()
 	s.Cleaning().SetStatus(s.status)
 	err = s.Clean(ctx, s.Segments, o.Point, func(ctx context.Context) error {
 		o.Throttle = c.throttle(s)

@@ -27,6 +27,9 @@ type sizeLimit struct {
 	ceilingCleaned uint64
 }
 
+// suspend makes the limit remove nothing below the ceiling, until the passes of another decision have finished.
+func (l *sizeLimit) suspend() { l.decided, l.applied = 0, 0 }
+
 // update returns what the limit may remove. settled reports that the passes of the last decision have finished.
 func (l *sizeLimit) update(limit, logBytes int64, cleaned uint64, settled bool) seglog.Eviction {
 	if limit == 0 {

@@ -30,6 +30,8 @@ type shardGroups struct {
 	Groups map[string]admin.ConsumerGroupShard `json:"groups,omitempty"`
 	// New is the progress of a group that has not polled the shard yet.
 	New admin.ConsumerGroupShard `json:"new"`
+	// Lost has the losses of Kafka groups to compaction, also of those that have committed only on other shards.
+	Lost map[string]uint64 `json:"lost,omitempty"`
 	// Kafka has the Kafka groups. It is nil in the report of an earlier release.
 	Kafka *shardGroups `json:"kafka,omitempty"`
 }
@@ -56,7 +58,7 @@ func reportGroups(ctx context.Context, streams *registry.Registry, node string, 
 		key := keys[len(out)]
 		report := reportShard(ctx, streams.Status(key).Route.Local, admin.ConsumerGroupShard{Shard: key.Shard, Broker: node})
 		if out = append(out, report); report != nil {
-			rows += len(report.Groups) + 1 + len(report.Kafka.Groups)
+			rows += len(report.Groups) + 1 + len(report.Kafka.Groups) + len(report.Kafka.Lost)
 		}
 	}
 	return out
@@ -181,6 +183,7 @@ func mergeGroups(streamName admin.Name, shards []*shardGroups) (out []admin.Cons
 			if !polled {
 				row = k.New
 			}
+			row.Lost += k.Lost[name]
 			g.Shards = append(g.Shards, row)
 		}
 		out = append(out, g)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/internal/state/kafkagroups"
 	"felix.dev/felix/broker/route"
@@ -15,8 +17,11 @@ import (
 const (
 	// methodGroupNames is described in docs/internals/formats/consumer-group.md.
 	methodGroupNames = "groups.v1.names"
-	// groupNamesTimeout limits the time that an unresponsive broker adds to a scrape.
+	// groupNamesTimeout limits the time that an unresponsive broker adds to a scrape or to a round of the cleaner.
 	groupNamesTimeout = 500 * time.Millisecond
+	// groupNamesPause is how long StreamGroups skips a broker after a timeout. The cleaner asks about one stream at a time, so
+	// it would otherwise spend that timeout on each.
+	groupNamesPause = 30 * time.Second
 )
 
 // groupNames lists native and Kafka consumer groups.
@@ -69,6 +74,50 @@ func localGroupNames(streams *registry.Registry, key route.Key) *groupNames {
 		names.Groups = append(names.Groups, name)
 	}
 	return names
+}
+
+// StreamGroups implements cleaner.GroupFinder.
+func (a Streams) StreamGroups(ctx context.Context, e *catalog.Entry) (native, kafka []string, complete bool) {
+	var names groupNames
+	missing, byNode := 0, make(map[string][]route.Key)
+	for i := range int(e.Spec.Shards) {
+		key := backend.Key(e, i)
+		if local := localGroupNames(a.Registry, key); local != nil {
+			names.add(*local)
+			continue
+		}
+		at := a.Registry.Status(key).Route
+		if at.Lost { // its groups were lost with it
+			continue
+		}
+		missing++
+		if at.Node != "" && a.Peers != nil && !a.Peers.timedOutRecently(at.Node) {
+			byNode[at.Node] = append(byNode[at.Node], key)
+		}
+	}
+	if len(byNode) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, groupNamesTimeout)
+		defer cancel()
+		reports, unreachable := collectGroups[groupNames](ctx, a.Peers, methodGroupNames, byNode)
+		for _, node := range unreachable {
+			if ctx.Err() != nil {
+				a.Peers.groupNamesTimeouts.Store(node, time.Now())
+			}
+		}
+		for _, report := range reports {
+			if report != nil {
+				names.add(*report)
+				missing--
+			}
+		}
+	}
+	return names.Groups, names.Kafka, missing == 0
+}
+
+func (s *Peers) timedOutRecently(node string) bool {
+	stored, _ := s.groupNamesTimeouts.Load(node)
+	at, timedOut := stored.(time.Time)
+	return timedOut && time.Since(at) < groupNamesPause
 }
 
 // remoteGroupNames returns the groups on the given shards of other brokers, by incarnation. If a shard does not respond,

@@ -15,6 +15,7 @@ func reportKafkaGroups(shard *stream.Shard, row admin.ConsumerGroupShard) *shard
 		return admin.ConsumerGroupShard{Shard: row.Shard, Broker: row.Broker, Committed: p.Committed, Tail: p.Tail, Lag: p.Lag}
 	}
 	report := &shardGroups{Groups: make(map[string]admin.ConsumerGroupShard), New: rowOf(kafkagroups.InitialProgress(shard))}
+	report.Lost = shard.Cleaning().KafkaLosses()
 	for name, p := range kafkagroups.ListProgress(shard) {
 		report.Groups[name] = rowOf(p)
 	}

@@ -31,7 +31,8 @@ type Peers struct {
 
 	logWaits atomic.Int32 // forwarded requests that wait for records
 
-	groupNames atomic.Pointer[map[string]groupNames] // by incarnation, from the last query that all shards responded to
+	groupNames         atomic.Pointer[map[string]groupNames] // by incarnation, from the last query that all shards responded to
+	groupNamesTimeouts sync.Map                              // by broker, the time.Time at which a call of StreamGroups last timed out
 }
 
 type shardStatus struct {

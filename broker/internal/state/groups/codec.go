@@ -44,9 +44,9 @@ func readSpans(d *codec.Decoder) (spans []span) {
 
 // encode returns the stored header. The cursor is stored for backups, which do not decode pages.
 func (h *header) encode(cursor uint64) []byte {
-	p, o, controls, horizon := &h.policy, &h.handover, h.controls, h.horizon
+	p, o, controls, horizon := &h.policy, &h.handover, h.storedControls(cursor), h.horizon
 	if horizon == unreadHorizon {
-		controls, horizon = append([]span{unreadSpan}, controls[:min(len(controls), maxControlSpans-1)]...), 0
+		horizon = 0
 	}
 	b := codec.AppendUvarints(append(make([]byte, 0, 64), groupformat.V2), cursor, h.next, h.skipped, h.lost, h.unreported, h.deadLetters, h.copyBytes,
 		h.revision, uint64(p.MaxAttempts), p.BackoffMS, p.MaxBackoffMS, p.VisibilityMS, bit(h.ordered), uint64(h.createdShards),
@@ -82,12 +82,12 @@ func decodeHeader(b []byte) (header, error) {
 		known: d.Uvarint32(), noticedAt: d.Uvarint(), fenced: d.Uvarint32(), fence: d.Uvarint(), settled: wire.Rank(d.Uvarint()), checkAt: d.Uvarint(),
 		checkDelay: d.AtMost(handoverCheckMS), rewinds: d.Uvarint(), holds: d.Uvarint(), staleSince: d.Uvarint(), stopwatch: d.Uvarint(),
 	}
-	h.controls, h.reclaims = readSpans(&d), readReclaims(&d)
-	if len(h.controls) > 0 && h.controls[0] == unreadSpan {
-		h.controls, h.horizon = h.controls[1:], unreadHorizon
-	} else if len(d.Rest) > 0 {
+	spans := readSpans(&d)
+	h.reclaims = readReclaims(&d)
+	if len(d.Rest) > 0 {
 		h.horizon = d.Uvarint()
 	}
+	h.loadControls(spans)
 	return h, d.End(errCorrupt)
 }
 

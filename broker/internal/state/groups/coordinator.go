@@ -193,7 +193,7 @@ func (q *queue) commit(ctx context.Context, site *Site, batch []*operation) {
 		q.deferral = c.deferral
 	}
 	if err == nil && c.lost > 0 {
-		site.Log.Warn("records were removed before a consumer group finished them; raise the retention or add consumers",
+		site.Log.Warn("records were removed before a consumer group finished them; add consumers, or raise the retention or compaction's minimum lag",
 			slog.String("stream", site.Stream.Name.String()), slog.Any("shard", site.Index), slog.String("group", q.name), slog.Uint64("records", c.lost))
 	}
 	for _, op := range batch {

@@ -13,7 +13,7 @@ import (
 
 func TestGoldenVersion2(t *testing.T) {
 	h := header{
-		next: 90, skipped: 2, lost: 3, unreported: 4, deadLetters: 5, copyBytes: 6, draining: true, horizon: 80, controls: []span{{91, 92}},
+		next: 90, skipped: 2, lost: 3, unreported: 4, deadLetters: 5, copyBytes: 6, draining: true, horizon: 80, compactedAtStart: 80, controls: []span{{91, 92}},
 		settings: settings{
 			revision: 7, policy: wire.GroupPolicy{MaxAttempts: 8, BackoffMS: 9, MaxBackoffMS: 10, VisibilityMS: 11}, ordered: true, createdShards: 12,
 		},

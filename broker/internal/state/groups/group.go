@@ -10,9 +10,13 @@ import (
 type header struct {
 	next    uint64 // the first offset that was never read
 	skipped uint64 // offsets passed over since the last new record; reported with the next one
-	// lost counts the records that were removed before the group finished them. No poll has reported unreported of them.
+	// lost counts the records that were removed before the group finished them. Polls have yet to report unreported of them.
 	lost, unreported uint64
 	horizon          uint64 // the group needs no tombstone below this offset; see wire.Horizon
+	// compactedAtStart is shardView.compacted when the group was created or last moved. The offsets that compaction has
+	// removed below it are not a loss, because the group was never due their records. It is unreadHorizon until the first
+	// read if an earlier release stored the group.
+	compactedAtStart uint64
 	deadLetters      uint64
 	copyBytes        uint64 // total size of the record copies
 	settings
@@ -49,6 +53,7 @@ type shardView struct {
 	stopwatch    stopwatch
 	oldest, tail uint64
 	cleaned      uint64 // see stream.Shard.Cleaned
+	compacted    uint64 // the offset below which compaction may have removed records
 	// between counts the offsets in a range, excluding the gaps that a restore left and the known control records.
 	between    func(from, to uint64) uint64
 	controlRun span // the control records that end with the newest trim
@@ -82,22 +87,23 @@ type shardView struct {
 type readFunc func(from, end uint64, maxRecords, maxBytes int) (readResult, error)
 
 type readResult struct {
-	records []stream.Record
-	next    uint64 // the offset at which to continue
-	removed bool   // retention has just removed the offsets below next
-	purged  uint64 // see stream.Shard.Purged
+	records   []stream.Record
+	next      uint64 // the offset at which to continue
+	removed   bool   // retention has just removed the offsets below next
+	purged    uint64 // see stream.Shard.Purged
+	compacted uint64 // shardView.compacted after the read
 }
 
 // create starts a missing group at the oldest record. The parent is the group on shard 0, and may be nil.
 func (g *group) create(parent *wire.GroupSettings) {
 	g.exists, g.next, g.horizon = true, g.at.oldest, g.at.initialHorizon(g.at.oldest)
-	g.createdShards = g.at.shards
+	g.createdShards, g.compactedAtStart = g.at.shards, g.at.compacted
 	if parent == nil || !parent.Exists || g.legacy {
 		return
 	}
 	g.settings = settings{revision: parent.Revision, policy: parent.Policy, ordered: parent.Ordered, createdShards: parent.CreatedShards}
 	if g.at.index >= parent.CreatedShards { // the group is older than the shard, so it was due all of the shard's records
-		g.next = g.at.first
+		g.next, g.compactedAtStart = g.at.first, 0
 		g.noteGenerationStarts()
 		g.countLoss(g.recordsBetween(g.at.first, g.at.oldest))
 		g.next = g.at.oldest
@@ -226,8 +232,10 @@ func (g *group) seek(start wire.Start, parent *wire.GroupSettings) error {
 	if !g.exists {
 		g.create(parent)
 		if start.Kind != wire.StartEarliest {
-			g.lost, g.unreported = 0, 0
+			g.lost, g.unreported, g.compactedAtStart = 0, 0, g.at.compacted
 		}
+	} else {
+		g.compactedAtStart = g.at.compacted
 	}
 	g.skipRuns()
 	// Keep redriven records below the new offset. They are no longer dead letters and would otherwise be lost.

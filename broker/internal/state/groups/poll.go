@@ -167,6 +167,8 @@ func (g *group) redeliverNearby(p *poll, due []*entry) (int, error) {
 		if len(records) == 0 || records[0].Offset != e.offset { // the log no longer has the record
 			if page.removed || g.horizon <= e.offset && e.offset < page.purged {
 				g.countRemoved(e.offset)
+			} else if e.offset < page.compacted && g.dead.copySize(e.offset) == 0 {
+				g.countReplaced(1)
 			}
 			g.finish(e)
 			p.unfinished = p.unfinished || e.followers > 0

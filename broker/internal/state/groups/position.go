@@ -22,6 +22,9 @@ func Position(stored shardstate.Entry, end uint64) shardstate.Entry {
 	if err != nil {
 		return stored
 	}
-	h = header{next: min(v2.Cursor, end), lost: h.lost, unreported: h.unreported, horizon: h.horizon, settings: h.settings, controls: h.controls}
+	h = header{
+		next: min(v2.Cursor, end), lost: h.lost, unreported: h.unreported, horizon: h.horizon, compactedAtStart: h.compactedAtStart,
+		settings: h.settings, controls: h.controls,
+	}
 	return shardstate.Entry{Value: h.encode(h.next), Version: 1}
 }

@@ -39,6 +39,7 @@ func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) sh
 	current := s.Current()
 	at.index, at.shards, at.routing, at.history, at.first = s.Index, uint32(len(current.Places())), current.Routing, current.History, at.oldest
 	at.routed, at.cleaned = current.Routed, s.Shard.Cleaned()
+	at.compacted = max(view.Compaction().Before, at.cleaned)
 	// The seal is read after the view's tail, so it precedes every record of a later epoch in the view.
 	if current.Layout().Outdated(s.Shard.SealedEpoch()) {
 		at.pendingShards = at.shards + 1 // a seal does not give the count
@@ -52,7 +53,8 @@ func (s *Site) view(ctx context.Context, view shardstate.View, now time.Time) sh
 			// Retention has just removed the records, or this broker has not read them from the database yet.
 			return readResult{next: min(max(from, outside.Available), end), removed: outside.Available > from}, nil
 		}
-		return readResult{records: records, next: next, purged: s.Shard.Purged()}, err
+		compacted := max(s.Shard.Tables().Compaction().Before, s.Shard.Cleaned()) // a pass can begin during the read
+		return readResult{records: records, next: next, purged: s.Shard.Purged(), compacted: compacted}, err
 	}
 	at.offsetAt = func(micros int64) (uint64, error) {
 		offset, found, err := s.Shard.OffsetForTime(ctx, micros)

@@ -38,7 +38,7 @@ func (g *group) noteControlRecords(end uint64) error {
 	end = min(end, g.at.tail)
 	for from, scanned := g.next, 0; from < end && scanned < maxScanBytes; {
 		page, err := g.at.read(from, end, maxPollRecords, maxPollBytes)
-		if err != nil || page.removed || page.next <= from || page.purged > max(from, g.horizon) { // an absent offset may be a loss
+		if err != nil || page.removed || page.next <= from || g.mayHaveLost(from, &page) {
 			return err
 		}
 		for i := range page.records {

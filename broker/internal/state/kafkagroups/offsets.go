@@ -139,21 +139,29 @@ func Position(e shardstate.Entry, end uint64) shardstate.Entry {
 	return shardstate.Entry{Value: s.encode(), Version: e.Version}
 }
 
+// Committed returns the offsets in a shard's state by group. It omits negative offsets, which mean that there is no position.
+func Committed(state *shardstate.State) map[string]uint64 {
+	offsets := make(map[string]uint64, state.Len(table))
+	for name, entry := range state.From(table, "") {
+		if int64(entry.Version) >= 0 {
+			offsets[name] = entry.Version
+		}
+	}
+	return offsets
+}
+
 // Progress is a group's position on one shard.
 type Progress struct{ Committed, Tail, Lag uint64 }
 
-// ListProgress returns the progress of a shard's groups by name, without I/O. It omits negative offsets, which mean
-// that there is no position. It returns nothing on a follower.
+// ListProgress returns the progress of a shard's groups by name, without I/O. It returns nothing on a follower.
 func ListProgress(shard *stream.Shard) map[string]Progress {
 	view := recentState(shard)
 	if view.Len(table) == 0 {
 		return nil
 	}
 	all := make(map[string]Progress, view.Len(table))
-	for name, entry := range view.From(table, "") {
-		if int64(entry.Version) >= 0 {
-			all[name] = progressAt(shard, view, entry.Version)
-		}
+	for name, offset := range Committed(view.State) {
+		all[name] = progressAt(shard, view, offset)
 	}
 	return all
 }
