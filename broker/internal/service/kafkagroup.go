@@ -32,6 +32,7 @@ func (s *Service) startKafkaGroups(ctx context.Context) {
 	if !s.isRelay() {
 		s.tasks.Go(func() { s.kafkaGroups.Run(ctx) })
 		s.runPeriodically(ctx, kafkagroups.SweepInterval, s.kafkaSweeper(ctx))
+		s.runPeriodically(ctx, inheritInterval, func(time.Time) { s.inheritAllKafkaOffsets(ctx) })
 	}
 }
 

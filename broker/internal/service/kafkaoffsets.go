@@ -29,6 +29,9 @@ var (
 	_ = handle(TypedHandler[*wire.KafkaOffsetFetch]{
 		Action: auth.GroupConsume, confirmsMissing: true, // a consumer takes a missing shard to have no committed offset
 		Serve: func(ctx context.Context, c *Call, m *wire.KafkaOffsetFetch) (wire.Message, error) {
+			if err := c.svc.inheritKafkaOffsets(ctx, c.Stream, c.Index, c.Shard); err != nil {
+				return nil, err
+			}
 			offsets, err := kafkagroups.Fetch(ctx, c.Shard, m.Group)
 			return &wire.KafkaOffsets{Offsets: offsets}, err
 		},
@@ -36,6 +39,9 @@ var (
 	_ = handle(TypedHandler[*wire.KafkaOffsetDelete]{
 		Action: auth.GroupManage,
 		Serve: func(ctx context.Context, c *Call, m *wire.KafkaOffsetDelete) (wire.Message, error) {
+			if err := c.svc.inheritKafkaOffsets(ctx, c.Stream, c.Index, c.Shard); err != nil {
+				return nil, err
+			}
 			return &wire.KafkaOffsets{}, kafkagroups.Delete(ctx, c.Shard, m.Group)
 		},
 	})
@@ -65,6 +71,9 @@ func commitKafkaOffset(ctx context.Context, c *Call, m *wire.KafkaOffsetCommit) 
 		e := Errorf(wire.CodeInvalidRequest, "a Postgres stream cannot store the offsets of Kafka groups")
 		e.Reason = wire.ReasonNotDurable
 		return nil, e
+	}
+	if err := c.svc.inheritKafkaOffsets(ctx, c.Stream, c.Index, c.Shard); err != nil {
+		return nil, err
 	}
 	commit := *m
 	commit.Simple = m.Simple && c.svc.Capabilities.Enabled(capability.SimpleKafkaGroups)

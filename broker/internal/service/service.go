@@ -56,6 +56,7 @@ type Service struct {
 	caches                   cache.Manager
 	groups                   groups.Coordinator
 	kafkaGroups              *kafkagroups.Coordinator
+	inheritances             sync.Map // the *inheritance of each recent additionKey
 	upstreamTopics           sync.Map // on a relay, the last []wire.KafkaTopic of each wire.KafkaTopicList
 	connIDs, subscriptionIDs atomic.Uint64
 	credentialRound          atomic.Uint64 // number of calls of CheckCredentials so far

@@ -124,6 +124,12 @@ var regressions = []bug{
 		"!directory.UpstreamLacksShard(ctx, name, shard)",
 		"${0} && !BUG",
 	},
+	{
+		"kafka-group-skips-added-partition",
+		scripted("broker/internal/brokertest/clients", "TestGroupStartsAtTheFirstRecordOfAnAddedPartition"), "broker/internal/state/kafkagroups/offsets.go",
+		"len(groups) == 0",
+		"${0} || BUG",
+	},
 
 	// The explorer itself.
 	{

@@ -104,7 +104,7 @@ func TestAllOffsetsIncludeAddedPartitions(t *testing.T) {
 				resp = m.offsets("")
 			}
 			wantCode(t, resp.ErrorCode, nil)
-			equal(t, "partitions", len(resp.Topics[0].Partitions), 2)
+			equal(t, "partitions", len(resp.Topics[0].Partitions), 3) // the group inherits an offset on partition 1
 		}
 	})
 }

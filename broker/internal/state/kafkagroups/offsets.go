@@ -50,6 +50,24 @@ func Commit(ctx context.Context, shard *stream.Shard, m *wire.KafkaOffsetCommit)
 	return err
 }
 
+// Inherit commits a shard's oldest offset for the given groups, unless the shard has an offset of any group. The caller must
+// exclude other commits meanwhile. If simple is set, the offsets do not imply that their groups had members.
+func Inherit(ctx context.Context, shard *stream.Shard, groups []string, simple bool) error {
+	if len(groups) == 0 {
+		return nil
+	}
+	view, err := shard.ReadState(ctx)
+	if err != nil || view.Len(table) > 0 {
+		return err
+	}
+	c := command{op: opCommit, operand: int64(shard.Oldest()), groups: groups[:min(len(groups), MaxGroupsPerShard)]}
+	if simple {
+		c.op = opSimple
+	}
+	_, err = shard.Execute(ctx, c.encode())
+	return err
+}
+
 func unchanged(view shardstate.View, m *wire.KafkaOffsetCommit, now time.Time) bool {
 	entry, exists := view.Get(table, m.Group)
 	old := decodeStored(entry.Value)
