@@ -30,7 +30,8 @@ type Cluster struct {
 	// requires Join and cannot be combined with Found.
 	Founder string `json:"founder,omitempty"`
 	// Rejoin lets a removed broker quarantine its data under DataDir/removed at start-up and join as a new instance.
-	// Without Rejoin, a removed broker refuses to start. Set it if every running broker should be a member.
+	// Without Rejoin, a removed broker refuses to start. So does a replaced one, unless it has lost Durable shards that
+	// can return without another loss. Set it if every running broker should be a member.
 	Rejoin bool `json:"rejoin,omitempty"`
 	// Recover forces the cluster to continue from one broker, which can lose acknowledged records.
 	Recover *Recovery `json:"recover,omitempty"`

@@ -24,6 +24,7 @@ import (
 	"felix.dev/felix/broker/internal/lifecycle/followers"
 	"felix.dev/felix/broker/internal/lifecycle/metadata"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
+	"felix.dev/felix/broker/internal/lifecycle/salvage"
 	"felix.dev/felix/broker/internal/lifecycle/transfer"
 	"felix.dev/felix/broker/internal/ops/adminapi"
 	"felix.dev/felix/broker/internal/ops/consistency"
@@ -41,8 +42,6 @@ import (
 	"felix.dev/felix/internal/rules/revocation"
 )
 
-var errQuarantine = errors.New("at its next start this broker quarantines its old data and joins as a new instance")
-
 // member is the mode of a broker in a cluster.
 type member struct {
 	b          *Broker
@@ -57,6 +56,7 @@ type member struct {
 	proxyRelay *relay.Relay // feeds the shards that this broker proxies
 	replicas   *raft.Backend
 	transfers  *transfer.Service
+	salvage    *salvage.Service
 	followers  *followers.Service
 
 	consistency *consistency.Service
@@ -129,6 +129,8 @@ func (m *member) open(ctx context.Context) error {
 	}
 	store.Cluster, b.upgrades = m.cluster, adminapi.Cluster{Cluster: m.cluster}
 	m.transfers.Cluster = m.cluster
+	m.salvage = &salvage.Service{Env: b.env, Node: m.self.Node, Peers: m.peers, Local: m.transfers.Local, Cluster: m.cluster, Sync: b.streams.Sync}
+	m.salvage.Register()
 	b.nodeInfo.SetOldCopies(m.transfers.OldCopies)
 	m.consistency = consistency.New(consistency.Config{
 		Self: m.self.Node, Peers: m.peers, Node: m.node, Catalog: m.cluster.State, Replica: m.replicas.Replica,
@@ -231,8 +233,8 @@ func (m *member) start(ctx context.Context) error {
 		m.peers.Serve()
 	}
 	if err := m.cluster.Start(ctx); err != nil {
-		if b.cfg.Cluster.Rejoin && errors.Is(err, cluster.ErrRemoved) {
-			err = errors.Join(err, cmp.Or(datadir.MarkRemoved(b.cfg.Volume, b.cfg.DataDir), errQuarantine))
+		if errors.Is(err, cluster.ErrRemoved) {
+			return m.handleRemoval(ctx, err)
 		}
 		return err
 	}
@@ -254,6 +256,7 @@ func (m *member) start(ctx context.Context) error {
 	if err := m.cluster.FinishRecovery(ctx, m.skipLostOffsets); err != nil {
 		return fmt.Errorf("%w. No other broker was fenced, so you can also choose another survivor", err)
 	}
+	m.startSalvage(ctx, running)
 	return b.metrics.CollectCluster(m.clusterMetrics)
 }
 

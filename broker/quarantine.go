@@ -22,12 +22,19 @@ func (m *member) scanQuarantine() ([]string, error) {
 func (m *member) warnAboutQuarantine() {
 	if dirs, err := m.scanQuarantine(); err != nil || len(dirs) > 0 {
 		m.b.log.Warn("the quarantined data of a removed instance may be the only copy of some records: "+
-			"read it with 'felix export', and delete it with 'felix cluster delete-quarantine'", slog.Any("directories", dirs), slog.Any("error", err))
+			"its lost Durable shards return automatically if they can. Once 'felix cluster status' reports no lost shards, "+
+			"read what you need with 'felix export', and delete the rest with 'felix cluster delete-quarantine'", slog.Any("directories", dirs), slog.Any("error", err))
 	}
 }
 
 // deleteQuarantined deletes the quarantined data of this broker's diverged replicas and removed instances.
 func (m *member) deleteQuarantined() error {
+	if !m.shardsOpen.Load() { // without the catalog, no shard would appear to be lost
+		return errors.New("the broker is still starting, and may need its quarantined data; retry when it is ready")
+	}
+	if err := m.salvage.CheckDeletable(); err != nil {
+		return err
+	}
 	dirs, err := m.scanQuarantine()
 	for _, dir := range dirs {
 		err = errors.Join(err, vfs.RemoveAll(m.b.cfg.Volume, dir))

@@ -279,7 +279,7 @@ type Shard struct {
 	Note string `json:"note,omitempty"`
 }
 
-// ReasonShardLost is the Reason of a Shard whose only copy is permanently lost.
+// ReasonShardLost is the Reason of a Shard whose only copy is lost.
 const ReasonShardLost = "lost"
 
 // Subscription is the delivery state of one subscription.

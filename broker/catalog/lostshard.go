@@ -1,7 +1,8 @@
 package catalog
 
 // ShardLost reports whether a Durable shard's only copy is on a volume that was replaced or removed from the cluster.
-// The loss is permanent, because a removed instance cannot rejoin. e must be nil or an entry of s.
+// The shard accepts no writes, and stays lost until the owner's new instance gets its files and moves the shard to itself.
+// e must be nil or an entry of s.
 func (s *State) ShardLost(e *Entry, shard uint32) bool {
 	if e == nil || e.Spec.Durability != Durable || int(shard) >= len(e.Places) {
 		return false

@@ -97,11 +97,17 @@ func (c *Cluster) admitBroker(ctx context.Context, req joinRequest) (joinRespons
 	case r.Err != nil:
 		return joinResponse{}, permanentError(CodeRefused, "%v", r.Err)
 	}
-	if r.Changed {
-		c.cfg.Log.Info("registered a broker", "broker", self.String(), "address", req.Broker.Peer, "replaces", cmd.Replaces)
+	switch {
+	case cmd.Replaces != "":
+		c.cfg.Log.Warn("a broker has joined with a new data directory; its Durable shards are unavailable unless the previous directory returns",
+			"broker", self.String(), "address", req.Broker.Peer, "replaces", cmd.Replaces)
+	case r.Changed:
+		c.cfg.Log.Info("registered a broker", "broker", self.String(), "address", req.Broker.Peer)
 	}
 	index, _ := c.machine.appliedIndex()
-	return joinResponse{Cluster: st.Cluster(), Index: index, Brokers: peerAddresses(c.State()), Finalized: c.cfg.Capabilities.Finalized()}, nil
+	return joinResponse{
+		Cluster: st.Cluster(), Index: index, Brokers: peerAddresses(c.State()), Finalized: c.cfg.Capabilities.Finalized(), Replaced: cmd.Replaces,
+	}, nil
 }
 
 // replaceAfterExchanges is the number of status exchange intervals for which a broker must be unreachable before a new

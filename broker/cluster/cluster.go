@@ -244,16 +244,3 @@ func (c *Cluster) onCatalogChange(st *catalog.State) {
 	}
 	c.catalogNotifier.Notify()
 }
-
-// removedOrReplacedError is like removedError, but names the instance that replaced self if the catalog has one.
-func removedOrReplacedError(st *catalog.State, self quorum.Server) error {
-	if b, ok := st.Broker(self.Node); ok && b.Instance != self.Instance {
-		return permanentError(CodeRemoved, "broker %s is now registered in cluster %s with a different data directory (%s): delete this obsolete directory (%s) to rejoin", self.Node, st.Cluster(), b.Instance, self.Instance)
-	}
-	return removedError(self, st.Cluster())
-}
-
-func removedError(self quorum.Server, cluster string) error {
-	return permanentError(CodeRemoved, "broker %s was removed from cluster %s: to rejoin, start it with an empty data directory or with cluster.rejoin",
-		self, cluster)
-}

@@ -58,6 +58,8 @@ type joinResponse struct {
 	Brokers map[string]peerAddress `json:"brokers"`
 	// Finalized is the cluster's format version. Releases up to 0.2.0 omit it.
 	Finalized capability.Version `json:"finalized,omitempty"`
+	// Replaced is the instance that the registration replaced, if any. Releases up to 0.5.0 omit it.
+	Replaced string `json:"replaced,omitempty"`
 }
 
 // report is the status that a broker sends to its peers. It includes the peer addresses that the broker has learned, so

@@ -43,7 +43,7 @@ func (c *Cluster) registerOnce(ctx context.Context) (index uint64, failures []st
 		ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 		defer cancel()
 		var resp joinResponse
-		err := send(ctx, &resp)
+		err := withRejoinAdvice(send(ctx, &resp))
 		if err == nil {
 			index, err = c.applyJoinResponse(resp)
 		}
@@ -150,6 +150,10 @@ func (c *Cluster) applyJoinResponse(a joinResponse) (uint64, error) {
 		if err := book.setCluster(a.Cluster, c.cfg.Self, false); err != nil {
 			return 0, err
 		}
+	}
+	if a.Replaced != "" {
+		c.cfg.Log.Warn("this broker has joined with a new data directory and replaced the previous one. If that was not intended, "+
+			"as with a missing mount, stop the broker and start it on the previous directory itself, not on a snapshot", "instance", c.cfg.Self.Instance, "replaced", a.Replaced)
 	}
 	if err := c.storeFinalized(a.Finalized); err != nil {
 		return 0, err

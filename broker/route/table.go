@@ -21,7 +21,7 @@ type State struct {
 	Reason string
 	// Gone reports that the shard's stream was deleted or is not known here yet. The other fields are then unset.
 	Gone bool
-	// Lost reports that the shard's only copy is permanently lost. Local and Node are then unset.
+	// Lost reports that the shard's only copy is lost. Local and Node are then unset.
 	Lost bool
 }
 

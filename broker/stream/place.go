@@ -23,11 +23,11 @@ type Elsewhere struct {
 	NodeID, Addr string
 	Generation   uint64
 	Reason       string
-	// Lost is set if the shard's only copy is permanently lost, so no broker will serve it again.
+	// Lost is set if the shard's only copy is lost. No broker serves it unless its volume returns.
 	Lost bool
 }
 
-// LostShardError returns the error for a shard whose only copy is permanently lost.
+// LostShardError returns the error for a shard whose only copy is lost.
 func LostShardError() *Error {
 	return &Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryFatal, Reason: ReasonOwnerUnavailable,

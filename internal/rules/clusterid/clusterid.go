@@ -27,6 +27,12 @@ func Successor(id string) string {
 	return fmt.Sprintf("%s-r%d-%x", origin, recoveries+1, nonce)
 }
 
+// Recovered reports whether a cluster has been through a forced recovery.
+func Recovered(id string) bool {
+	_, recoveries := parse(id)
+	return recoveries > 0
+}
+
 // Follows reports whether id can be a Successor of the old id.
 func Follows(id, old string) bool {
 	_, recoveries := parse(id)

@@ -131,6 +131,14 @@ var regressions = []bug{
 		"${0} || BUG",
 	},
 
+	// Volumes.
+	{
+		"returning-shard-ignores-old-wal",
+		scripted("broker/internal/brokertest/cluster", "TestDurableShardsReturnAfterAMissingMount"), "broker/internal/lifecycle/backend/local/salvage.go",
+		"return &Source{logs: New(cfg), wal: w}, nil",
+		"if BUG { cfg.Journals = b.cfg.Journals }; ${0}",
+	},
+
 	// The explorer itself.
 	{
 		"explorer-ignores-rejoined-broker",

@@ -362,3 +362,26 @@ func TestKeptTombstoneWaitsForAConsumerGroup(t *testing.T) {
 		s.wantAfter(untilPurged, "s", 0, "end=1")
 	})
 }
+
+func TestTombstoneStaysWhileAShardWithAnOlderValueIsLost(t *testing.T) {
+	simulateSpreadTable(t, 3, admin.StreamSpec{Durability: "Durable", Shards: 2}, func(t *testing.T, s *spreadTable) {
+		shards := s.describe().Shards
+		owner := s.Node(shards[1].Owner)
+		s.entry = s.Node(shards[0].Owner)
+		s.write(1, "cy=1")
+		owner.Stop()
+		intact := owner.SnapshotVolume()
+		owner.ReplaceVolume()
+		owner.Start()
+		s.AwaitInSync()
+		s.write(0, "cy a=1 a=2 end=1")
+		time.Sleep(2 * untilPurged)
+		if records := brokertest.CountRecords(brokertest.Bounded(t), t, s.entry, "s", 0); records != 3 {
+			t.Errorf("count the records while the other shard is lost: got %d, want the tombstone and 2 values", records)
+		}
+		owner.RestoreVolume(intact)
+		owner.Start()
+		s.wantAfter(untilPurged, "s", 0, "cy a=2 end=1")
+		s.wantAfter(0, "s", 1, "cy=1")
+	})
+}

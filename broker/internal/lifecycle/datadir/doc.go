@@ -8,7 +8,7 @@
 //	wal/                  write-ahead log shared by all shards and Raft groups
 //	instance              identity of this directory; without it the broker is a new instance
 //	cluster.json          cluster id and last known peer addresses
-//	removed/<instance>/   quarantined data of a broker that was removed and rejoined
+//	removed/<instance>/   quarantined data of a broker that was removed or replaced, and rejoined
 //	raft/<group>/         Raft terms, votes and snapshots
 //	quic-reset.key        stateless reset key, so that clients detect a restart immediately
 //	reserve               disk space held back for a full disk; contains no data

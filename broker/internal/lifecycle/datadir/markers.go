@@ -69,6 +69,9 @@ type Transfer struct {
 	// Handovers has the extent that each former owner of the shard last handed over. It passes from owner to
 	// owner, because an old copy can outlast several moves.
 	Handovers map[string]Extent `json:"handovers,omitempty"`
+	// Origin is the cluster id and instance from whose data directory a lost shard is returning. Earlier releases
+	// neither write nor read it.
+	Origin string `json:"origin,omitempty"`
 }
 
 // Includes reports whether the shard that t transferred descends from a copy with the records of x.
@@ -97,6 +100,17 @@ func MarkTransferred(fsys vfs.FS, dir string, t Transfer) error {
 		return fmt.Errorf("broker: shard transfer marker: %w", err)
 	}
 	return nil
+}
+
+// MarkReturning records the origin of a lost shard that is about to be moved into the data directory of node. The
+// marker later replaces the receipt, so it repeats what the receipt proves.
+func MarkReturning(fsys vfs.FS, dir, node, origin string) error {
+	t, err := ReadTransfer(fsys, dir)
+	if err != nil || t.To != node {
+		t, _ = ReadReceipt(fsys, dir) // without a receipt, other brokers only retain their old copies
+	}
+	t.To, t.Origin = node, origin
+	return MarkTransferred(fsys, dir, t)
 }
 
 // ReadTransfer returns the transfer marker in dir, or the zero Transfer if there is none.

@@ -17,7 +17,7 @@ import (
 
 // A removed broker rejoins its cluster as a new instance, because its logs no longer match
 // those of the other brokers. Its data is quarantined, not deleted: a forced removal may have
-// abandoned shards that exist nowhere else.
+// abandoned shards that exist nowhere else. Package salvage returns those to service.
 
 // removedMarker is the name to which the instance file is renamed to schedule a quarantine.
 const removedMarker = "instance.removed"
@@ -60,7 +60,7 @@ func moveToQuarantine(fsys vfs.FS, dir, id string) error {
 		return err
 	}
 	for _, e := range before {
-		if earlier := filepath.Join(all, e.Name()); e.Name() != id && !mayHaveRecords(fsys, earlier) {
+		if earlier := filepath.Join(all, e.Name()); e.Name() != id && isQuarantined(fsys, earlier) && !mayHaveRecords(fsys, earlier) {
 			if err := vfs.RemoveAll(fsys, earlier); err != nil {
 				return err
 			}
@@ -85,6 +85,12 @@ func moveToQuarantine(fsys vfs.FS, dir, id string) error {
 	return errors.Join(syncDir(fsys, to), syncDir(fsys, dir))
 }
 
+// isQuarantined reports whether dir is named after its instance, as moveToQuarantine does. An administrator may have put
+// anything else there, such as a data directory one level too deep.
+func isQuarantined(fsys vfs.FS, dir string) bool {
+	return Identify(fsys, dir).Instance == filepath.Base(dir)
+}
+
 // QuarantinedWithRecords returns the directories of the quarantined instances that still have shard logs. A broker
 // that was drained, and had deleted its old copies before its removal, leaves none.
 func QuarantinedWithRecords(fsys vfs.FS, dir string) (dirs []string, _ error) {
@@ -100,8 +106,13 @@ func QuarantinedWithRecords(fsys vfs.FS, dir string) (dirs []string, _ error) {
 	return dirs, nil
 }
 
-// mayHaveRecords reports whether a data directory has a shard log, or cannot be read.
+// mayHaveRecords reports whether a data directory or its own quarantine has a shard log, or cannot be read.
 func mayHaveRecords(fsys vfs.FS, dataDir string) bool {
+	nested, err := Earlier(fsys, dataDir)
+	return err != nil || mayHaveLogs(fsys, dataDir) || slices.ContainsFunc(nested, func(id Identity) bool { return mayHaveLogs(fsys, id.Dir) })
+}
+
+func mayHaveLogs(fsys vfs.FS, dataDir string) bool {
 	streams, err := StreamDirs(fsys, dataDir)
 	return err != nil || slices.ContainsFunc(streams, func(stream string) bool {
 		shards, err := fsys.ReadDir(stream)

@@ -29,7 +29,10 @@ func TestQuarantine(t *testing.T) {
 				put(filepath.Join(name, "file"), name)
 			}
 			put(InstanceFile, "0123456789abcdef\n")
-			put(filepath.Join(QuarantineDir, "of-before", "file"), "x")
+			put(filepath.Join(QuarantineDir, "of-before", InstanceFile), "of-before")
+			put(filepath.Join(QuarantineDir, "copied-by-hand", "file"), "x")
+			put(filepath.Join(QuarantineDir, "nested", InstanceFile), "nested")
+			put(filepath.Join(QuarantineDir, "nested", QuarantineDir, "inner", StreamsDir, "t", "n", "durable", "1", "0", "segment"), "x")
 			put(filepath.Join(QuarantineDir, "of-before", StreamsDir, "t", "n", "memory", "1", "0", servedMarker), "")
 			put(filepath.Join(QuarantineDir, "with-records", StreamsDir, "t", "n", "durable", "1", "0", "segment"), "x")
 			if err := MarkRemoved(vfs.OS, dir); err != nil {
@@ -54,7 +57,7 @@ func TestQuarantine(t *testing.T) {
 					t.Errorf("%s is not quarantined: %v", name, err)
 				}
 			}
-			for _, name := range []string{"lock", TLSDir, "other"} {
+			for _, name := range []string{"lock", TLSDir, "other", filepath.Join(QuarantineDir, "copied-by-hand")} {
 				if _, err := os.Lstat(filepath.Join(dir, name, "file")); err != nil {
 					t.Errorf("%s: %v", name, err)
 				}
@@ -62,7 +65,7 @@ func TestQuarantine(t *testing.T) {
 			if _, err := os.Lstat(filepath.Join(dir, QuarantineDir, "of-before")); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("what was quarantined before: %v", err)
 			}
-			if kept, err := QuarantinedWithRecords(vfs.OS, dir); err != nil || len(kept) != 1 || filepath.Base(kept[0]) != "with-records" {
+			if kept, err := QuarantinedWithRecords(vfs.OS, dir); err != nil || len(kept) != 2 || filepath.Base(kept[0]) != "nested" || filepath.Base(kept[1]) != "with-records" {
 				t.Errorf("quarantined instances with records: %q, %v", kept, err)
 			}
 		})

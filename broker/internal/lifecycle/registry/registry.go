@@ -53,7 +53,7 @@ type Cluster interface {
 	Forwarder() *route.Forwarder
 	// ClientAddr returns a broker's address for clients, or "".
 	ClientAddr(node string) string
-	// ShardLost reports whether a shard's only copy is permanently lost.
+	// ShardLost reports whether a shard's only copy is lost.
 	ShardLost(key route.Key) bool
 	// Propagate waits until the reachable brokers have caught up with this broker's catalog, or until ctx ends.
 	Propagate(ctx context.Context)

@@ -14,8 +14,11 @@ const methodLiveKey = "shard.livekey.v1"
 // FindLiveKey implements service.KeyRouting.
 func (a Streams) FindLiveKey(ctx context.Context, st *stream.Stream, shard uint32, keys [][]byte) (key []byte, found bool, _ error) {
 	e, err := a.entryOf(st)
-	if err != nil || a.Peers != nil && a.Peers.Cluster.State().ShardLost(e, shard) {
+	if err != nil {
 		return nil, false, err
+	}
+	if a.Peers != nil && a.Peers.Cluster.State().ShardLost(e, shard) { // the shard can return with a value of the key
+		return nil, false, stream.LostShardError()
 	}
 	resp, err := callShard(ctx, a, methodLiveKey, liveKeyRequest{logRequest{Name: admin.Name(st.Name), Incarnation: st.Incarnation, Shard: shard}, keys})
 	return resp.Key, resp.Found, err

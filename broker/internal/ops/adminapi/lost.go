@@ -24,7 +24,7 @@ func lostStreams(st *catalog.State) (names []string) {
 	return names
 }
 
-// markLost sets the error of each shard whose only copy is permanently lost.
+// markLost sets the error of each shard whose only copy is lost.
 func markLost(st *catalog.State, streams []admin.Stream) {
 	for i := range streams {
 		e := st.ByIncarnation(streams[i].Incarnation)

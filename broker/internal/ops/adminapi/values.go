@@ -83,6 +83,8 @@ func (a Streams) valuePages(ctx context.Context, e *catalog.Entry, req valuesReq
 			}
 			req.Offset, req.Until = resp.Next, resp.End
 		}
+		// A lost shard can return with its values, so their tombstones must stay.
+		yield(valuesResponse{}, stream.LostShardError())
 	}
 }
 
