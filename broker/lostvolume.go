@@ -52,6 +52,17 @@ func (m *member) handleRemoval(ctx context.Context, rejection error) error {
 	return rejection
 }
 
+// withRetainedCopies turns a decommissioning into a failure if the disk has an old copy of a moved shard that its owner
+// has lost or cannot confirm. Other errors are returned unchanged.
+func (m *member) withRetainedCopies(err error) error {
+	_, retained := m.transfers.OldCopies()
+	if retained == 0 || !errors.As(err, new(interface{ Decommissioned() })) {
+		return err
+	}
+	return &cluster.Error{Code: cluster.CodeRemoved, Message: fmt.Sprintf("broker %s was removed, but its disk may have the only intact copy of %d moved shards: "+
+		"check those streams, and save the copies with 'felix export' before you discard the disk", m.self, retained)}
+}
+
 // startSalvage starts taking over the lost shards whose files this broker has. It waits for the first attempt, because
 // clients treat a lost shard as a fatal error. running ends the work, and ctx only the wait.
 func (m *member) startSalvage(ctx, running context.Context) {

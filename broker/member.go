@@ -271,7 +271,7 @@ func (m *member) watchCluster(ctx context.Context) {
 			m.b.env.Routes.Notify()
 		case <-m.cluster.Done():
 			if err := m.cluster.Err(); err != nil {
-				m.b.fail(err)
+				m.b.fail(m.withRetainedCopies(err))
 			}
 			return
 		case <-ctx.Done():

@@ -188,11 +188,19 @@ func (c *Cluster) fail(err error) {
 	c.leave(err, c.admitted.Load() && c.draining.Load())
 }
 
-// leave is like fail. If drained is set, it reports a removal as a decommissionedError.
+// leave is like fail. If drained is set, a removal can be a decommissionedError; see removalOutcome.
 func (c *Cluster) leave(err error, drained bool) {
+	if errors.Is(err, ErrRemoved) {
+		err = removalOutcome(err, c.State(), c.cfg.Self, drained)
+	}
+	c.stopWith(err)
+}
+
+// stopWith logs why this broker's membership has ended, and ends it.
+func (c *Cluster) stopWith(err error) {
 	level := slog.LevelError
-	if drained && errors.Is(err, ErrRemoved) {
-		err, level = decommissionedError{err}, slog.LevelInfo
+	if errors.As(err, new(decommissionedError)) {
+		level = slog.LevelInfo
 	}
 	c.cfg.Log.Log(context.Background(), level, "this broker is no longer a cluster member", "broker", c.cfg.Self.String(), "error", err)
 	c.finish(err)

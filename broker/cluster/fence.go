@@ -83,7 +83,7 @@ func (c *Cluster) fenceIfSuperseded(err error) {
 	if err := c.cfg.Book.update(func(p *bookState) { p.SupersededBy = refused.Cluster }); err != nil {
 		c.cfg.Log.Error("failed to record that this broker is fenced", "error", err)
 	}
-	c.leave(fencedError(c.cfg.Self, refused.Cluster), false) // a failure even during a drain: records may need exporting
+	c.stopWith(fencedError(c.cfg.Self, refused.Cluster)) // a failure even during a drain: records may need exporting
 }
 
 func fencedError(self quorum.Server, successor string) error {

@@ -160,7 +160,7 @@ type barrierResponse struct {
 type removalNotice struct {
 	Cluster  string `json:"cluster"`
 	Instance string `json:"instance"`
-	// Drained reports whether the broker was draining, because the notice can arrive before that catalog change.
-	// Brokers before 0.5.0 omit it.
+	// Drained reports whether the broker was draining and had no Durable shard left. The notice can arrive before that
+	// catalog change. Brokers before 0.5.0 omit it, and 0.5.0 ignores the shards.
 	Drained *bool `json:"drained,omitempty"`
 }

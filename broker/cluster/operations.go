@@ -153,7 +153,8 @@ func (c *Cluster) removeBroker(ctx context.Context, node string, force bool) err
 	// removal when it tries to rejoin.
 	call, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
-	notice := removalNotice{Cluster: st.Cluster(), Instance: b.Instance, Drained: &b.Draining}
+	abandoned, _ := soleCopies(st, serverOf(b))
+	notice := removalNotice{Cluster: st.Cluster(), Instance: b.Instance, Drained: new(b.Draining && abandoned == 0)}
 	if err := c.cfg.Peer.CallAddr(call, b.Peer, methodRemoved, notice, nil); err != nil {
 		c.cfg.Log.Info("failed to notify the removed broker", "broker", node, "error", err)
 	}

@@ -43,3 +43,36 @@ func withRejoinAdvice(err error) error {
 	}
 	return err
 }
+
+// removalOutcome returns the error with which a broker stops after its removal or replacement. That is a
+// decommissionedError only if the broker was drained and removed, and owns no Durable shard.
+//
+// A replacement is never requested, so it is a failure even during a drain. st is the broker's last catalog. If that is
+// stale, it errs on the safe side: the broker cannot have stored a shard that it never learned of.
+func removalOutcome(err error, st *catalog.State, self quorum.Server, drained bool) error {
+	cause := removalCause(err)
+	if shards, example := soleCopies(st, self); shards > 0 {
+		return permanentError(CodeRemoved, "%s, but its disk may have the only copy of %d Durable shards, such as one of %s: %s", cause, shards, example, rejoinAdvice)
+	}
+	// All releases mention the other data directory in the cause of a replacement.
+	if replaced := strings.Contains(cause, "data directory"); replaced || !drained {
+		return err
+	}
+	return decommissionedError{permanentError(CodeRemoved, "%s after its drain", cause)}
+}
+
+// soleCopies returns the number of Durable shards that an instance owns, and the stream of one of them.
+func soleCopies(st *catalog.State, owner quorum.Server) (shards int, example string) {
+	for e := range st.All() {
+		if e.Spec.Durability != catalog.Durable || e.Deleting {
+			continue
+		}
+		for _, p := range e.Places {
+			if p.Owner == owner.Node && p.Instance == owner.Instance {
+				shards++
+				example = e.Spec.Name.String()
+			}
+		}
+	}
+	return shards, example
+}

@@ -2,13 +2,17 @@ package cluster
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker"
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/internal/brokertest"
 	"felix.dev/felix/broker/internal/ops/parts"
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -121,5 +125,52 @@ func TestBootstrapBrokerThatMissedItsRemovalIsDecommissioned(t *testing.T) {
 		testkit.Must(t, operations.Remove(t.Context(), first.Name, false))
 		c.Net.Heal(first.Name, second.Name)
 		awaitRemoval(t, first, true)
+	})
+}
+
+// startDrainThatCannotFinish drains a broker whose Durable shard cannot move, because the destination fails its writes.
+func startDrainThatCannotFinish(t *testing.T) (c *simcluster.Cluster, first, draining *simcluster.Node) {
+	t.Helper()
+	c = simcluster.Start(t, 2, withOneReplica)
+	first, draining = c.Members()[0], c.Members()[1]
+	operations := parts.Of(first.Broker()).Cluster
+	brokertest.CreateStream(t, first, admin.StreamSpec{Name: brokertest.Named("s"), Durability: "Durable", Shards: 2})
+	first.Disk().Inject(faultfs.Fault{Op: faultfs.OpMkdir, Name: brokertest.InStream("s"), Times: -1})
+	testkit.Must(t, operations.SetDraining(t.Context(), draining.Name, true))
+	time.Sleep(5 * time.Second)
+	return c, first, draining
+}
+
+func wantOnlyCopyReported(t *testing.T, n *simcluster.Node) {
+	t.Helper()
+	awaitRemoval(t, n, false)
+	if want := "may have the only copy of 1 Durable shards"; !strings.Contains(n.Err().Error(), want) {
+		t.Errorf("exit: got %v, want an error with %q", n.Err(), want)
+	}
+}
+
+func TestDrainingBrokerThatIsRemovedByForceFails(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		_, first, draining := startDrainThatCannotFinish(t)
+		testkit.Must(t, parts.Of(first.Broker()).Cluster.Remove(t.Context(), draining.Name, true))
+		wantOnlyCopyReported(t, draining)
+	})
+}
+
+func TestDrainingBrokerThatIsReplacedDuringAPartitionFails(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, first, draining := startDrainThatCannotFinish(t)
+		c.Net.Cut(first.Name, draining.Name)
+		c.Net.Reset(first.Name, draining.Name)
+		operations := parts.Of(first.Broker()).Cluster
+		old, _ := operations.State().Broker(draining.Name)
+		replacement := catalog.Broker{NodeID: old.NodeID, Instance: "replacement", Peer: "replacement:5002"}
+		r, err := operations.Propose(t.Context(), catalog.RegisterBroker{Broker: replacement, Replaces: old.Instance})
+		testkit.Must(t, errors.Join(err, r.Err))
+		time.Sleep(5 * time.Second)
+		c.Net.Heal(first.Name, draining.Name)
+		wantOnlyCopyReported(t, draining)
 	})
 }
