@@ -115,7 +115,8 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 		}
 	}
 	if len(lost) > 0 {
-		m.b.log.Warn("Durable shards were lost with their brokers; delete and recreate these streams", "streams", slices.Compact(lost))
+		m.b.log.Warn("Durable shards were lost with their brokers. Before you delete and recreate these streams, save their other shards, "+
+			"read any surviving volume with 'felix export', and check for a standby or a backup", "streams", slices.Compact(lost))
 	}
 	return m.fenceDemotedShards(ctx)
 }

@@ -136,7 +136,7 @@ func (b *Broker) openWAL(context.Context) error {
 	})
 	if err != nil {
 		if _, corrupt := errors.AsType[*wal.CorruptionError](err); corrupt {
-			err = fmt.Errorf("%w; the write-ahead log may hold the only copy of recently acknowledged records: to start without them, move the directory %s elsewhere", err, b.cfg.path(datadir.WALDir))
+			err = fmt.Errorf("%w; the write-ahead log may hold the only copy of recently acknowledged records: copy the data directory first; to start without those records, move the directory %s elsewhere", err, b.cfg.path(datadir.WALDir))
 		}
 		return fmt.Errorf("broker: %w", err)
 	}

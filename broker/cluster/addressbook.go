@@ -93,12 +93,12 @@ func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	var p bookState
 	switch err := json.Unmarshal(data, &p); {
 	case err != nil:
-		return nil, permanentError(CodeDamaged, "%s is corrupt (%v): restore it from a backup, or delete the whole data directory to rejoin as a new instance", b.path, err)
+		return nil, permanentError(CodeDamaged, "%s is corrupt (%v): restore the file from a backup; otherwise %s", b.path, err, rebuildAdvice)
 	case p.Version > bookVersionFinalized:
 		return nil, permanentError(CodeVersion, "%s has format version %d, but this release supports up to %d: upgrade the broker",
 			b.path, p.Version, bookVersionFinalized)
 	case p.Cluster == "" || p.Node == "" || p.Instance == "":
-		return nil, permanentError(CodeDamaged, "%s has no cluster id: restore it from a backup, or delete the whole data directory to rejoin as a new instance", b.path)
+		return nil, permanentError(CodeDamaged, "%s has no cluster id: restore the file from a backup; otherwise %s", b.path, rebuildAdvice)
 	}
 	b.state = p
 	return b, nil

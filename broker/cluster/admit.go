@@ -71,8 +71,8 @@ func (c *Cluster) admitBroker(ctx context.Context, req joinRequest) (joinRespons
 	case req.Protocol != protocolVersion:
 		return joinResponse{}, permanentError(CodeVersion, "broker %s uses peer protocol version %d, but this cluster uses version %d", self.Node, req.Protocol, protocolVersion)
 	case req.Cluster != "" && req.Cluster != st.Cluster():
-		return joinResponse{}, permanentError(CodeForeign, "the data of broker %s belongs to cluster %s, but this is cluster %s: "+
-			"correct the join addresses, or start the broker with an empty data directory", self, req.Cluster, st.Cluster())
+		return joinResponse{}, permanentError(CodeForeign, "the data of broker %s belongs to cluster %s, but this is cluster %s: %s",
+			self, req.Cluster, st.Cluster(), foreignAdvice)
 	case st.WasRemoved(self.Node, self.Instance), req.Cluster != "" && (!known || registered.Instance != self.Instance):
 		return joinResponse{}, removedOrReplacedError(st, self)
 	}

@@ -64,13 +64,13 @@ func New(cfg Config) (*Cluster, error) {
 	if owner := cfg.Book.owner(); cfg.Book.Cluster() != "" && owner != cfg.Self {
 		if owner.Node == cfg.Self.Node {
 			return nil, permanentError(CodeForeign, "the data directory's instance file was removed or replaced: "+
-				"write %s to it if no other file is missing, or start with an empty data directory", owner.Instance)
+				"write %s to it if no other file is missing; otherwise %s", owner.Instance, rebuildAdvice)
 		}
 		return nil, permanentError(CodeForeign, "the data directory belongs to broker %s, but the node id is %s: the node id cannot be changed", owner, cfg.Self)
 	}
 	if cfg.Import != nil && cfg.Import.Streams() > 0 && cfg.Book.Cluster() == "" && !cfg.Found {
 		return nil, permanentError(CodeForeign, "this broker has %d standalone streams and cannot join an existing cluster: "+
-			"bootstrap the cluster from this broker, or start with an empty data directory", cfg.Import.Streams())
+			"bootstrap the cluster from this broker, or start with an empty data directory and keep this one, which has their only copy", cfg.Import.Streams())
 	}
 	finalized := cfg.Book.current().Finalized
 	if err := capability.CheckSupported(cfg.Capabilities.Supported(), finalized); err != nil {

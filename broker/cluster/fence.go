@@ -88,7 +88,8 @@ func (c *Cluster) fenceIfSuperseded(err error) {
 
 func fencedError(self quorum.Server, successor string) error {
 	return permanentError(CodeRemoved, "broker %s is fenced: its cluster was recovered without this data directory and is now %s. "+
-		"Save any records you need with 'felix export', then start the broker with an empty data directory", self, successor)
+		"Keep this directory: 'felix export' can read the records that the recovered cluster lacks. "+
+		"Start the broker with cluster.rejoin, which quarantines the data, or with another, empty data directory", self, successor)
 }
 
 // awaitsRecovery reports whether this broker's cluster is to be recovered from another broker. That includes a broker

@@ -74,7 +74,7 @@ func (c *Cluster) rejoin(ctx context.Context) error {
 	}
 	if st := c.meta.Load().State(); st.Last == 0 && !st.Rebuilding && c.cfg.Book.hasJoined() {
 		return permanentError(CodeDamaged, "this broker was in cluster %s, but its metadata group state is missing: "+
-			"restore the data directory from a backup, or delete the whole directory to rejoin as a new instance", c.cfg.Book.Cluster())
+			"check that the whole volume is mounted; otherwise %s", c.cfg.Book.Cluster(), rebuildAdvice)
 	}
 	if c.cfg.Book.Recovering() {
 		if err := c.recoverCatalog(ctx); err != nil {

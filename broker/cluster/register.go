@@ -135,16 +135,16 @@ func foreignSeedError(addr string, err error) error {
 	if !ok || refused.Reason != peer.RefusedCluster {
 		return err
 	}
-	return permanentError(CodeForeign, "the broker at %s belongs to cluster %s, but this broker's data belongs to a different cluster: "+
-		"correct the join addresses, or start with an empty data directory", addr, refused.Cluster)
+	return permanentError(CodeForeign, "the broker at %s belongs to cluster %s, but this broker's data belongs to a different cluster: %s",
+		addr, refused.Cluster, foreignAdvice)
 }
 
 // applyJoinResponse stores the cluster id, finalized version and peer addresses from a successful join.
 func (c *Cluster) applyJoinResponse(a joinResponse) (uint64, error) {
 	book := c.cfg.Book
 	if stored := book.Cluster(); stored != "" && stored != a.Cluster {
-		return 0, permanentError(CodeForeign, "this broker's data belongs to cluster %s, but the brokers at the join addresses belong to %s: "+
-			"correct the join addresses, or start with an empty data directory", stored, a.Cluster)
+		return 0, permanentError(CodeForeign, "this broker's data belongs to cluster %s, but the brokers at the join addresses belong to %s: %s",
+			stored, a.Cluster, foreignAdvice)
 	}
 	if book.Cluster() == "" {
 		if err := book.setCluster(a.Cluster, c.cfg.Self, false); err != nil {

@@ -12,6 +12,14 @@ import (
 const rejoinAdvice = "do not delete this data directory, which may have the only copy of Durable shards. " +
 	"To join as a new instance and serve them again, start the broker with cluster.rejoin"
 
+// rebuildAdvice is the remedy for a data directory whose cluster state is unusable. Its Durable shards are not affected.
+const rebuildAdvice = "keep this data directory, which may have the only copy of Durable shards. To rebuild the broker from the other replicas " +
+	"and serve those shards again, move it to removed/old in a new, empty data directory, and start the broker there with the other brokers in cluster.join"
+
+// foreignAdvice is the remedy for a data directory of another cluster.
+const foreignAdvice = "correct the join addresses or the data directory; to join this cluster instead, " +
+	"use an empty data directory and keep this one, which may have the only copy of its streams"
+
 // removedOrReplacedError is like removedError, but names the instance that replaced self if the catalog has one.
 func removedOrReplacedError(st *catalog.State, self quorum.Server) error {
 	if b, ok := st.Broker(self.Node); ok && b.Instance != self.Instance {

@@ -234,7 +234,7 @@ func (r *replicaManager) openGroup(ctx context.Context, g *catalog.Group) error 
 	if err != nil {
 		if damaged, ok := errors.AsType[*quorum.DamagedError](err); ok {
 			// Corruption is permanent, and a partly working broker would mislead its peers, so stop this broker.
-			c.fail(permanentError(CodeDamaged, "%v: to rebuild this broker from the other replicas, start it with an empty data directory", damaged))
+			c.fail(permanentError(CodeDamaged, "%v: %s", damaged, rebuildAdvice))
 		}
 		if c.cfg.Stopped != nil {
 			err = errors.Join(err, c.cfg.Stopped(ctx, g.ID, false))

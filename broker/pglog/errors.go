@@ -34,7 +34,8 @@ type WentBackError struct {
 func (e *WentBackError) Error() string {
 	if e.Other {
 		return fmt.Sprintf("pglog: database stream %q was rolled back or replaced: offsets below %d were already served, "+
-			"but the record at offset %d has changed; restore the original database, or delete and recreate the Felix stream", e.Stream, e.Seen, e.Seen-1)
+			"but the record at offset %d has changed; reconnect the original database, or a standby or backup of it that has those records; "+
+			"otherwise delete and recreate the Felix stream, which leaves the rows in the database", e.Stream, e.Seen, e.Seen-1)
 	}
 	return fmt.Sprintf("pglog: database stream %q was rolled back: offsets below %d were already served, "+
 		"but its next offset is %d; run %s to resume after the served offsets",

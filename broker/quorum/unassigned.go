@@ -45,7 +45,7 @@ func (g *Group) recordIfDiverged(leader string, history []byte) error {
 		return err
 	}
 	if _, err := g.openEntries(); err != nil {
-		return fmt.Errorf("%w; to discard the replica, delete %s", err, g.n.groupDir(g.id))
+		return fmt.Errorf("%w; if the group is healthy on its other brokers, move %s out of the data directory", err, g.n.groupDir(g.id))
 	}
 	ours := g.historyAt(g.commitFile.index.Load())
 	if ours.Accepts(theirs) {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // Place is a broker's handle to a shard, which may be local or remote. A *Shard is a Place that is always local. Places
@@ -31,7 +32,7 @@ type Elsewhere struct {
 func LostShardError() *Error {
 	return &Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryFatal, Reason: ReasonOwnerUnavailable,
-		Message: "the shard's records were lost with its broker's volume; delete the stream, then recreate it or restore it from a backup",
+		Message: "the shard's records were lost with its broker's volume; " + usertext.SurvivingCopies,
 	}
 }
 

@@ -83,7 +83,7 @@ func (a *app) printRestored(r backup.Restored, format string) error {
 		}
 		if s.Expired > 0 {
 			fmt.Fprintln(a.env.Stderr, a.style().Warn(fmt.Sprintf(
-				"%s: the age limit will remove %s; to retain them, delete the stream and restore it with --no-retention",
+				"%s: the age limit will remove %s; to retain them, restore it again with --no-retention, using --as unless you can delete the stream",
 				s.Name, term.Plural(int(s.Expired), "restored record"))))
 		}
 		if s.Skipped {

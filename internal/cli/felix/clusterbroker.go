@@ -113,7 +113,7 @@ shards, or if the metadata group would lose its quorum. A removed broker shuts d
 directory.
 
 You can also drain and remove a broker that has failed permanently. Its unreplicated shards cannot be migrated, so
-use --force to discard their records.`,
+use --force to abandon their records. If its disk still works, start the broker instead and let the drain finish.`,
 		Example: "  felix cluster remove felix-3\n  felix cluster remove felix-3 --force          # its disk is lost",
 		Args:    checkArgs(cobra.ExactArgs(1)),
 	}

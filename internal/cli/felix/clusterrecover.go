@@ -30,7 +30,7 @@ These are lost:
   - token revocations and lifts that %[2]s had not received; repeat the recent ones
 
 New records start after an offset gap, so lost offsets are not reused.
-Brokers that are fenced and can rejoin only with an empty data directory: %[3]s
+Brokers that are fenced and can rejoin only without their old data: %[3]s
 `
 
 func (a *app) clusterRecover() *cobra.Command {
@@ -42,7 +42,8 @@ majority of the data directories is permanently lost.
 
 Stop all brokers. Run this command on the survivor's host with the --config file and any other flags that you pass to
 'felix serve'. It checks the data, states what is lost and asks you to type the cluster id. It is safe to interrupt and repeat.
-Afterwards start the survivor as usual, and the other brokers with empty data directories.
+Afterwards start the survivor as usual, and the other brokers with empty data directories. Keep any old directory,
+because 'felix export' can read the records that the survivor lacks.
 
 See docs/operations/forced-recovery.md.`,
 		Example: `  felix cluster recover --config broker.yaml --dry-run
@@ -123,7 +124,8 @@ func (a *app) recoverCluster(ctx context.Context, cfg broker.Config, confirmed s
 	if err := errors.Join(err, b.Shutdown(stopping)); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.env.Stdout, "\nRecovered as cluster %s. Start %s, then start the other brokers with empty data directories.\n", plan.Cluster, plan.Survivor)
+	fmt.Fprintf(a.env.Stdout, "\nRecovered as cluster %s. Start %s, then start the other brokers with empty data directories.\n"+
+		"Keep their old directories: 'felix export' can read the records that this cluster lacks.\n", plan.Cluster, plan.Survivor)
 	return nil
 }
 

@@ -67,7 +67,10 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 		fmt.Fprintln(w, clusterops.State(st.Rebalancing))
 	}
 	for _, name := range st.LostStreams {
-		fmt.Fprintln(w, style.Bad("stream "+usertext.Escape(name)+" lost shards with a broker's volume; delete it, then recreate or restore it"))
+		fmt.Fprintln(w, style.Bad("stream "+usertext.Escape(name)+" lost shards with a broker's volume"))
+	}
+	if len(st.LostStreams) > 0 {
+		fmt.Fprintln(w, "To recover lost shards: "+usertext.SurvivingCopies)
 	}
 	for _, line := range clusterops.MemoryWarnings(st, "felix cluster") {
 		fmt.Fprintln(w, style.Bad(line))

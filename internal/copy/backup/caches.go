@@ -149,7 +149,7 @@ func (r *Repository) warnRewoundCache(ctx context.Context, s *restoreSource, unt
 	}
 	if emptied > 0 {
 		s.warnf("%d of its %d shards were restored empty, because their history begins after --until; "+
-			"for the later contents, delete the cache and restore it with --stream %s --backup %s and without --until", emptied, len(s.Shards), s.Spec.Name, s.backup)
+			"for the later contents, and if nothing was written to it since, delete the cache and restore it with --stream %s --backup %s and without --until", emptied, len(s.Shards), s.Spec.Name, s.backup)
 	}
 	return nil
 }

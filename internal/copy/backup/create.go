@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/rules/oldbroker"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // CreateOptions configures a backup.
@@ -106,13 +107,13 @@ func checkStreams(streams []admin.Stream, exclude []admin.Name) error {
 		}
 	}
 	if len(lost) > 0 {
-		return fmt.Errorf("some streams have shards that were lost with a broker's volume; delete and restore them, or add %s",
-			strings.Join(lost, " "))
+		return fmt.Errorf("some streams have shards that were lost with a broker's volume; to back up the rest, add %s. To recover them: %s",
+			strings.Join(lost, " "), usertext.SurvivingCopies)
 	}
 	return nil
 }
 
-// isLost reports whether a shard's only copy is permanently gone.
+// isLost reports whether a shard's only copy was lost with its volume.
 func isLost(shard admin.Shard) bool {
 	return shard.Reason == admin.ReasonShardLost || oldbroker.LostShard(shard.Error)
 }

@@ -70,7 +70,7 @@ func (w *streamRestorer) warnGroups(p *streamRestore, canRewind func() bool) {
 	case w.hasGroups.Load() && p.cutTime.IsZero():
 		remedy := "move it back with 'felix group seek'"
 		if canRewind() {
-			remedy += ", or delete the streams and restore without --backup and with --until " + p.backupTime.Format(time.RFC3339Nano) +
+			remedy += ", or, if nothing was published to them since, delete the streams and restore without --backup and with --until " + p.backupTime.Format(time.RFC3339Nano) +
 				", which takes groups and caches from the preceding backup"
 		}
 		p.warnf("an earlier release wrote backup %s, so a consumer group that was running may be ahead of its results in other streams; %s", p.backup, remedy)

@@ -76,7 +76,7 @@ func (m *manifest) partial(incarnation string) Partial {
 
 // restoreWarning returns the warning for a restore of such a copy from a backup.
 func (p Partial) restoreWarning(backup string) string {
-	return fmt.Sprintf("backup %s has a partial copy, taken from %s; to restore a complete copy, delete the stream and select a backup from 'felix backup list' with --backup",
+	return fmt.Sprintf("backup %s has a partial copy, taken from %s; to restore a complete copy, use --as, or delete the stream before anything is published to it, and select a backup from 'felix backup list' with --backup",
 		backup, p.explain())
 }
 

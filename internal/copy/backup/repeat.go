@@ -28,10 +28,10 @@ func (r *Repository) checkRepeats(ctx context.Context, b Broker, plan []streamRe
 			p.skip = true
 		case unfinished:
 			p.warnf("an earlier run has restored it, and it has changed since, so its consumer groups can be ahead of the streams restored now; " +
-				"move them back with 'felix group seek', or delete the stream and restore it again")
+				"move them back with 'felix group seek', or restore it again beside its changes with --as")
 		default:
 			return fmt.Errorf("stream %s already exists and has changed since it was restored from this backup, and %w; "+
-				"delete it, or use --skip-existing or --as", p.request.Spec.Name, ErrExists)
+				"deleting it would lose those changes, so restore beside it with --as, or use --skip-existing", p.request.Spec.Name, ErrExists)
 		}
 	}
 	return nil

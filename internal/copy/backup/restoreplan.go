@@ -183,7 +183,7 @@ func planRestore(sel selection, existing []admin.Stream, o *RestoreOptions) ([]s
 		case o.SkipExisting:
 			p.skip = true
 		default:
-			return nil, fmt.Errorf("stream %s already exists, and %w; delete it, or use --skip-existing or --as", name, ErrExists)
+			return nil, fmt.Errorf("stream %s already exists, and %w; it may have newer records than the backup, so restore beside it with --as, or use --skip-existing", name, ErrExists)
 		}
 	}
 	return plan, nil

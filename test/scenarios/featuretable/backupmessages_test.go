@@ -38,7 +38,7 @@ func TestBackupExplainsUnavailableAndLostShards(t *testing.T) {
 		nodes[0].Config.Cluster.Recover = &broker.Recovery{Cluster: st.Cluster, Survivor: nodes[0].Name}
 		nodes[0].Start()
 		began := time.Now()
-		want(1, "lost with a broker's volume; delete and restore them, or add --exclude "+simcluster.Tenant+"/default/s", "backup", "create", dir)
+		want(1, "lost with a broker's volume; to back up the rest, add --exclude "+simcluster.Tenant+"/default/s", "backup", "create", dir)
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("failed after %s", took)
 		}

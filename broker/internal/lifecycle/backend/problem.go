@@ -39,7 +39,9 @@ func OpenProblem(shard int, err error) *Problem {
 	if _, lost := errors.AsType[*inventory.LossError](err); lost {
 		return &Problem{
 			Kind: metrics.ProblemUnavailable, Summary: fmt.Sprintf("files of shard %d are missing, it is unavailable so that no offset is reused", shard),
-			Remedy: "stop the broker and put the files back, or delete the stream and restore or recreate it", Err: err,
+			Remedy: "stop the broker and put the files back; if they are gone, save the rest with 'felix export', " +
+				"and check for a standby or a backup before you delete the stream",
+			Err: err,
 		}
 	}
 	return &Problem{

@@ -38,7 +38,7 @@ func singleCopyWarnings(spec *catalog.StreamSpec, defaulted bool, brokers, repli
 		return nil
 	case defaulted:
 		return []string{text + "durability defaults to Durable, so a shard is unavailable while its broker is down, and is lost with that broker's volume; " +
-			"to replicate it, recreate it with durability Quorum"}
+			"to replicate it, recreate it with durability Quorum before you publish to it"}
 	}
 	return []string{text + "durability Durable, unlike Quorum, stores each shard on one broker"}
 }

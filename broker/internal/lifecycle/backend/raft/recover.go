@@ -34,7 +34,7 @@ func (b *Backend) SkipOffsets(ctx context.Context, e *catalog.Entry, shard int, 
 	}
 	if err == nil {
 		if log := b.logState(key); log != nil && !log.segments.CompactionMarks().Complete(end) {
-			log.health.Log.Warn("recovering from an incomplete copy of a compacted shard; keys may be missing or outdated, so restore the stream from a backup",
+			log.health.Log.Warn("recovering from an incomplete copy of a compacted shard; keys may be missing or outdated, so compare it with a standby, or with a backup that you restore under another name",
 				"end", end, "compacted_to", log.segments.CompactionMarks().Point)
 		}
 		in := gap(end)

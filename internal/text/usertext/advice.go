@@ -1,0 +1,8 @@
+package usertext
+
+// SurvivingCopies is the advice for a stream with a lost or unreadable Durable shard. It lists the places that can have
+// the records, from the most to the least recent, and names deletion only as the last resort.
+const SurvivingCopies = "if the volume still exists, start its broker on it or read it with 'felix export'; " +
+	"otherwise check for a standby with 'felix mirror status', " +
+	"or restore a backup beside the stream with 'felix backup restore --as'. " +
+	"Delete the stream last, because that also deletes its other shards (see docs/operations/troubleshooting.md#before-you-delete-a-stream)"
