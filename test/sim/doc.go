@@ -47,6 +47,9 @@
 // must reflect the write or fail, and must not deny that the offset, key or shard exists. Subscribers must leave an
 // isolated follower. A replaced leader may still serve older records, and start a subscription at its own latest offset.
 //
+// TestExploreVolumes starts brokers on empty directories, writes meanwhile, and brings the volumes back in any order,
+// with crashes during the return. Every acknowledged record must return at its offset.
+//
 // TestExploreZones runs TestExplore, TestExploreReads, TestExploreGrowth and TestExploreStorage in turn, with followers
 // that serve subscribers.
 //
@@ -60,5 +63,5 @@
 //   - At most one volume is lost between two moments at which all brokers are in sync.
 //   - A volume is rolled back only while the other brokers are in sync, and not across a membership change.
 //   - At most one clock is wrong by more than a few seconds.
-//   - Runs that lose or roll back volumes have no Durable stream.
+//   - Runs of TestExplore that lose or roll back volumes have no Durable stream.
 package sim
