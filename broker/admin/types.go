@@ -237,6 +237,9 @@ type Shard struct {
 	// Milliseconds since a mirror last copied from the source or found nothing to copy, at least 1. It is -1 if no mirror
 	// has done so through the broker that serves the shard. Standbys only. Release 0.4.0 omits it.
 	ConfirmedMillisAgo int64 `json:"confirmed_ms_ago,omitempty"`
+	// Why the shard would reject records even after a promotion, such as a full disk, and the remedy. Standbys only.
+	// Releases before 0.6.0 omit it.
+	WriteError string `json:"write_error,omitempty"`
 	// Size of the log in bytes.
 	LogBytes int64 `json:"log_bytes"`
 	// Size that the log would have without compression. Omitted if nothing is compressed.

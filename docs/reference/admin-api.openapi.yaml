@@ -2249,6 +2249,11 @@ components:
             has done so through the broker that serves the shard. Standbys only. Release 0.4.0 omits it.
           type: integer
           format: int64
+        write_error:
+          description: >-
+            Why the shard would reject records even after a promotion, such as a full disk, and the remedy. Standbys only.
+            Releases before 0.6.0 omit it.
+          type: string
         gap_offsets:
           description: Offsets between the oldest and the next that a restore or recovery skipped.
           type: integer

@@ -325,7 +325,7 @@ func (f *failover) accept(s *site, stream, warning string) {
 
 // interrupt ends a command at one of its requests, which may arrive late. Sometimes a broker crashes too.
 func (f *failover) interrupt(name string, target *site) {
-	crash, requests := new(crashPoint), map[string]int64{"promote": 70, "abort": 6}[name]
+	crash, requests := &crashPoint{kills: f.oneIn(2)}, map[string]int64{"promote": 70, "abort": 6}[name]
 	crash.remaining.Store(1 + f.rand.Int64N(max(requests, 4)))
 	_ = f.command(name, target, crash) // it may fail
 	if s := pick(f.run, f.sites...); f.oneIn(4) {

@@ -121,13 +121,20 @@ type linkEnd struct {
 type crashPoint struct {
 	remaining atomic.Int64
 	cancel    context.CancelFunc
+	// kills is set if the process sends no further request. Otherwise it can clean up, as after Ctrl-C.
+	kills bool
 }
+
+func (c *crashPoint) hasKilled() bool { return c != nil && c.kills && c.remaining.Load() <= 0 }
 
 func (e linkEnd) RoundTrip(req *http.Request) (*http.Response, error) {
 	var body []byte
 	if req.Body != nil {
 		body, _ = io.ReadAll(req.Body) // it is in memory
 		req.Body.Close()
+	}
+	if e.crash.hasKilled() {
+		return nil, errLink
 	}
 	for len(body) > 0 && strings.HasSuffix(req.URL.Path, "/log") && e.is(linkCongested) {
 		if err := sleep.For(req.Context(), retryPause); err != nil {

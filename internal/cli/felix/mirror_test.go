@@ -1,11 +1,13 @@
 package felix
 
 import (
+	"context"
 	"strings"
 	"testing"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/cli/settings"
+	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
 )
@@ -44,6 +46,20 @@ func TestMirrorCheckNamesEachProblem(t *testing.T) {
 	} {
 		if err := checkMirror(report); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("check %+v: got %v, want an error with %q", report, err, want)
+		}
+	}
+}
+
+func TestInterruptedMirrorProcedurePrintsHowToContinue(t *testing.T) {
+	for want, failure := range map[string]error{
+		"interrupted; the switch was undone": &mirror.SwitchError{Cause: context.Canceled, Outcome: "the switch was undone"},
+		"interrupted; repeat the command":    context.Canceled,
+	} {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		err := new(app).runProcedure(ctx, new(mirrorSession), true, func(mirror.Runbook, context.Context) error { return failure })
+		if got := describeError(wrapInterrupted(ctx, err)); !strings.HasPrefix(got, want) {
+			t.Errorf("interrupt a procedure: got %q, want %q", got, want)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package felix
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -15,17 +16,33 @@ import (
 // procedure is a method of mirror.Runbook.
 type procedure func(mirror.Runbook, context.Context) error
 
-// runbook connects the session's procedures to the terminal.
-func (a *app) runbook(m *mirrorSession, yes bool) mirror.Runbook {
-	return mirror.Runbook{
+// runProcedure connects a procedure to the terminal. If it is interrupted, the error tells how to continue.
+func (a *app) runProcedure(ctx context.Context, m *mirrorSession, yes bool, run procedure) error {
+	if a.env.holdSIGPIPE != nil { // Ctrl-C also ends a reader such as tee, and a notice must not then end an undo
+		defer a.env.holdSIGPIPE()()
+	}
+	var confirmErr error
+	err := run(mirror.Runbook{
 		Mirror: &m.Mirror,
 		Confirm: func(ctx context.Context, names []admin.Name, plans []mirror.Plan, warning string) error {
-			return a.confirmPlans(ctx, names, plans, warning, yes)
+			confirmErr = a.confirmPlans(ctx, names, plans, warning, yes)
+			return confirmErr
 		},
 		Done: func(name admin.Name, result string) {
 			fmt.Fprintln(a.env.Stdout, usertext.Escape(name.String()), result)
 		},
+	}, ctx)
+	if err == nil || ctx.Err() == nil || confirmErr != nil {
+		return err
 	}
+	return interruptedProcedure(err)
+}
+
+func interruptedProcedure(err error) error {
+	if e, ok := errors.AsType[*mirror.SwitchError](err); ok {
+		return &interruptedError{"interrupted; " + e.Outcome}
+	}
+	return &interruptedError{"interrupted; repeat the command to complete it, and check 'felix mirror status'"}
 }
 
 // withProcedure makes cmd run a procedure that needs both clusters and may ask for confirmation.
@@ -35,7 +52,7 @@ func (a *app) withProcedure(cmd *cobra.Command, run procedure) *cobra.Command {
 		if err := m.loadSource(); err != nil {
 			return err
 		}
-		return run(a.runbook(m, *yes), ctx)
+		return a.runProcedure(ctx, m, *yes, run)
 	})
 }
 
@@ -53,7 +70,8 @@ func (a *app) mirrorPromoteCommand() *cobra.Command {
 		Short: "Make standby streams writable",
 		Long: `Check the streams, make each source a standby, copy its remaining records and state, and open the target for writes.
 Durable and Quorum streams lose nothing. The records of Memory and Postgres streams are not copied, so the command asks
-first. If it is interrupted, repeat it or run 'felix mirror abort'. To switch back, run it with the clusters exchanged.
+first. It refuses a standby whose disk is full. If it fails or is interrupted, it makes the source writable again, or
+prints the command that makes one cluster writable. To switch back, run it with the clusters exchanged.
 
 ` + mirror.ForceWarning + ` The source becomes read-only if it responds.
 Otherwise a running mirror makes it read-only when it returns.`,
@@ -77,9 +95,9 @@ Otherwise a running mirror makes it read-only when it returns.`,
 			return err
 		}
 		if m.KeepSource = keepSource; force {
-			return a.runbook(m, yes).Force(ctx)
+			return a.runProcedure(ctx, m, yes, mirror.Runbook.Force)
 		}
-		return a.runbook(m, yes).Switch(ctx)
+		return a.runProcedure(ctx, m, yes, mirror.Runbook.Switch)
 	})
 }
 

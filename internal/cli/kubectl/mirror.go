@@ -124,7 +124,7 @@ func (a *app) inMirrorPod(cmd *cobra.Command) *cobra.Command {
 		status, err := api.Exec(cmd.Context(), pod, desired.Container, command, in, a.env.Stdout, a.env.Stderr)
 		switch {
 		case cmd.Context().Err() != nil:
-			return partialErrorf(cmd.Context().Err(), "the command may continue in pod %s; check 'kubectl felix mirror status'", pod)
+			return partialErrorf(cmd.Context().Err(), "the command may continue in pod %s; check 'kubectl felix mirror status', which names the command that completes or aborts a switch", pod)
 		case status != exitOK:
 			return &statusError{status: status}
 		}

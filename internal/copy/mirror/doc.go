@@ -10,6 +10,7 @@
 //   - Buffered records and connections are limited by constants in limits.go.
 //   - A group's position is stored only after the records that all mirrored streams had when it was read.
 //   - A planned promotion or a drill opens a stream only after the target has the revocations that the source shows.
+//   - A failed switch is undone only by an abort, which the target stores first, so it never leaves two writers.
 //   - Only a resync, which also ends a drill, deletes a stream.
 //   - Run makes a stream read-only only if the other stream stores that a failover has replaced it.
 //

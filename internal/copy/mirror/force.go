@@ -186,6 +186,9 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 	if lacksKeys {
 		add("its copy of the compacted log is incomplete, so keys can be missing entirely")
 	}
+	if problem := writeProblem(p.dst, "target"); problem != "" {
+		add("publishes would fail, because %s", problem)
+	}
 	if p.dst.Mirror.Stopped != "" {
 		add("copying has stopped: %s", p.dst.Mirror.Stopped)
 	}

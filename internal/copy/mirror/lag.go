@@ -71,6 +71,16 @@ func (p pair) unavailableShard() string {
 	return cmp.Or(unavailableShard(p.src, "source"), unavailableShard(p.dst, "target"))
 }
 
+// writeProblem describes the first shard of a standby that would reject records even after a promotion, or returns "".
+func writeProblem(st *admin.Stream, side string) string {
+	for i := range logShards(st) {
+		if s, _ := shardOf(st, i); s.WriteError != "" {
+			return fmt.Sprintf("shard %d of the %s cannot store records: %s", i, side, s.WriteError)
+		}
+	}
+	return ""
+}
+
 // status returns what the listings show about a stream. It omits the lag in seconds.
 func (c catalogs) status(name admin.Name) mirrorstatus.Stream {
 	p := c.pair(name)
@@ -85,7 +95,7 @@ func (c catalogs) status(name admin.Name) mirrorstatus.Stream {
 	if !p.hasSeparateLogs() && c.target.streams != nil {
 		s.LagRecords = p.lagRecords()
 	}
-	switch problem := p.unavailableShard(); {
+	switch problem := cmp.Or(p.unavailableShard(), writeProblem(p.dst, "target")); {
 	case v.state != mirrorstatus.Copying && v.state != mirrorstatus.Standby:
 	case c.source.err != nil:
 		s.State, s.Reason = mirrorstatus.Retrying, "the source is unavailable"

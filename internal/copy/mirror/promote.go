@@ -20,10 +20,7 @@ import (
 // shortRound is the duration of a round of copying after which little remains, so that writes pause only briefly.
 const shortRound = 3 * time.Second
 
-var (
-	errNoStandby   = errors.New("the target has no standby with this name; 'felix mirror run' creates it")
-	errInterrupted = errors.New("the source may already reject writes, so repeat the command, undo it with 'felix mirror abort', or use --force if a cluster is lost")
-)
+var errNoStandby = errors.New("the target has no standby with this name; 'felix mirror run' creates it")
 
 // stage is a point of a planned promotion. Each includes the earlier ones.
 type stage int
@@ -43,6 +40,7 @@ type promotion struct {
 	limits     *limits
 	progressed atomic.Bool // whether records were copied since the retries began
 	demoted    bool        // whether the source may reject writes
+	inherited  bool        // whether another command has demoted it
 	reached    stage
 
 	copyRevocations func(context.Context) error
@@ -86,15 +84,27 @@ func uncopiedRecords(dst *admin.Stream) string {
 func (m *Mirror) Prepare(ctx context.Context, name admin.Name) error {
 	w := m.newPromotions(name)[0]
 	if err := w.advance(ctx, checked); err != nil || !w.demoted {
-		return err
+		return w.explain(err)
 	}
-	return w.advance(ctx, opened)
+	return w.explain(w.advance(ctx, opened))
 }
 
 // Promote demotes the source, copies its remaining records and state, and makes the standby writable. It needs no
 // running mirror. Repeating it completes an interrupted promotion.
 func (m *Mirror) Promote(ctx context.Context, name admin.Name) error {
-	return m.newPromotions(name)[0].advance(ctx, opened)
+	w := m.newPromotions(name)[0]
+	return w.explain(w.advance(ctx, opened))
+}
+
+// explain adds to an error what the promotion has left behind. Unlike Runbook.Switch, it undoes nothing.
+func (w *promotion) explain(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case w.demoted:
+		return &SwitchError{err, incompleteSwitch}
+	}
+	return &SwitchError{err, nothingDemoted}
 }
 
 // advance continues the promotion from wherever the clusters show it to be.
@@ -111,13 +121,8 @@ func (w *promotion) advance(ctx context.Context, goal stage) error {
 		err = retry(ctx, func(ctx context.Context) error { return w.attempt(ctx, goal) })
 		again = w.progressed.Swap(false) && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
 	}
-	switch {
-	case err == nil:
+	if err == nil {
 		w.reached = goal
-	case w.demoted:
-		err = fmt.Errorf("%w; %w", err, errInterrupted)
-	case goal > checked:
-		err = fmt.Errorf("%w; this attempt did not demote the source", err)
 	}
 	return wrap("promote "+w.name.String(), err)
 }
@@ -164,10 +169,16 @@ func (w *promotion) attempt(ctx context.Context, goal stage) error {
 	if done, err := checkPromotion(p); done || err != nil {
 		return err
 	}
-	if p.src.Mirror.Standby {
-		w.demoted = true
-	} else if p, err = w.catchUp(ctx, p); err != nil {
+	if p.src.Mirror.Standby && !w.demoted {
+		w.demoted, w.inherited = true, true
+	}
+	if err := checkCapacity(p.dst); err != nil {
 		return err
+	}
+	if !p.src.Mirror.Standby {
+		if p, err = w.catchUp(ctx, p); err != nil {
+			return err
+		}
 	}
 	if goal == checked || goal == opened {
 		if err := w.copyRevocations(ctx); err != nil || goal == checked {
@@ -200,6 +211,14 @@ func checkPromotion(p pair) (done bool, _ error) {
 		return false, conflict(p.unavailableShard())
 	}
 	return false, nil
+}
+
+// checkCapacity returns an error if a standby would reject publishes after its promotion. No retry frees a disk.
+func checkCapacity(dst *admin.Stream) error {
+	if problem := writeProblem(dst, "target"); problem != "" {
+		return errors.New(problem)
+	}
+	return nil
 }
 
 // catchUp copies the writable source until a round is short, or the rounds stop shrinking.
@@ -237,6 +256,11 @@ func (w *promotion) switchRoles(ctx context.Context, p pair, goal stage) error {
 		return nil
 	}
 	if p, err = w.copyAll(ctx, p, d.NextOffsets, goal); err != nil || goal == copied {
+		return err
+	}
+	// The last records and the state can have filled the disk, and no abort is possible once the promotion has begun.
+	dst, err := describe(ctx, w.Target, w.name)
+	if err := cmp.Or(wrap("target", err), checkCapacity(dst)); err != nil {
 		return err
 	}
 	_, err = w.open(ctx, p.dst, admin.PromoteRequest{NextOffsets: d.NextOffsets})

@@ -212,7 +212,7 @@ func TestSwitchCanBeAbortedAfterEachRequest(t *testing.T) {
 					cancel()
 				}
 			}
-			_, err := west.observed(count).mirrorOf(east.observed(count)).run(ctx, Runbook.Switch)
+			err := west.observed(count).mirrorOf(east.observed(count)).Promote(ctx, ordersName) // it undoes nothing, like a killed command
 			if cancel(); err == nil {
 				break
 			}

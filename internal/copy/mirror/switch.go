@@ -21,6 +21,7 @@ const (
 
 // Switch is a planned promotion of several streams. Every stream completes a stage before any begins the next. No source
 // is therefore demoted unless all streams pass the checks, and no group's position is copied before all records.
+// After a failure or the end of ctx, it tries to undo its demotions, and returns a *SwitchError.
 func (r Runbook) Switch(ctx context.Context) (err error) {
 	names := r.Streams
 	if len(names) == 0 {
@@ -62,20 +63,24 @@ func (r Runbook) announceLeftBehind(ctx context.Context) {
 
 func (r Runbook) switchStreams(ctx context.Context, names []admin.Name) error {
 	all := r.newPromotions(names...)
+	if err := r.runStages(ctx, all); err != nil {
+		return &SwitchError{err, r.undo(context.WithoutCancel(ctx), all)}
+	}
+	return nil
+}
+
+func (r Runbook) runStages(ctx context.Context, all []*promotion) error {
 	failed := advanceAll(ctx, all, checked)
 	if failed != nil {
 		// The streams of an interrupted switch accept writes in neither cluster, so they must not wait for the others.
 		failed = fmt.Errorf("no new promotion was started: %w", failed)
-		all = slices.DeleteFunc(all, func(w *promotion) bool { return !w.demoted })
+		all = slices.DeleteFunc(slices.Clone(all), func(w *promotion) bool { return !w.demoted })
 	}
 	for _, goal := range []stage{demoted, copied} {
 		if len(all) == 1 { // there is no other stream to wait for
 			break
 		}
 		if err := advanceAll(ctx, all, goal); err != nil {
-			if !errors.Is(err, errInterrupted) && slices.ContainsFunc(all, func(w *promotion) bool { return w.demoted }) {
-				err = fmt.Errorf("%w\nfor the other streams, %w", err, errInterrupted)
-			}
 			return errors.Join(failed, err)
 		}
 	}

@@ -139,6 +139,20 @@ var regressions = []bug{
 		"if BUG { cfg.Journals = b.cfg.Journals }; ${0}",
 	},
 
+	// Mirrors.
+	{
+		"switch-ignores-full-standby",
+		scripted("internal/copy/mirror", "TestSwitchToAFullDiskIsRefused"), "internal/copy/mirror/lag.go",
+		`s.WriteError != ""`,
+		"${0} && !BUG",
+	},
+	{
+		"failed-switch-not-undone",
+		scripted("internal/copy/mirror", "TestSwitchIsUndoneIfTheDiskFillsMeanwhile"), "internal/copy/mirror/undo.go",
+		"len(pending) == 0",
+		"${0} || BUG",
+	},
+
 	// The explorer itself.
 	{
 		"explorer-ignores-rejoined-broker",

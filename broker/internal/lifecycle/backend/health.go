@@ -68,6 +68,14 @@ func (h *Health) CheckSpace() error {
 	return errReserveInUse
 }
 
+// SpaceError is like CheckSpace, but records nothing.
+func (h *Health) SpaceError() error {
+	if h.reserve.Full() {
+		return datadir.ErrFull
+	}
+	return nil
+}
+
 var errReserveInUse = fmt.Errorf("%w: %w", seglog.ErrDiskFull, datadir.ErrFull)
 
 // currentFailure returns the last write failure, unless the disk is known to have space again.

@@ -27,6 +27,9 @@ type Shard struct {
 	Remote Remote
 	// Archive gives backups access to the log. It is nil unless the shard is Durable or Quorum.
 	Archive Archive
+	// CheckCapacity returns the error with which a lack of disk space would reject a publish now. It does not block and
+	// records nothing. It is nil unless the shard is Durable or Quorum.
+	CheckCapacity func() error
 	// Exports holds the snapshots of the shard's state that backups are reading.
 	Exports shardstate.Exports
 	// OpenedAt is the committed mark when the shard was opened.

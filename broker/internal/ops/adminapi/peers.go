@@ -136,6 +136,7 @@ func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, 
 				k.Subscriptions += got.Subscriptions // the local replica can have its own
 				k.Error, k.Detail, k.GapOffsets = got.Error, got.Detail, got.GapOffsets
 				k.KeylessRecords, k.ConfirmedMillisAgo = got.KeylessRecords, got.ConfirmedMillisAgo
+				k.WriteError = got.WriteError
 				k.Keys, k.CacheBytes = got.Keys, got.CacheBytes
 				k.ExpandedBytes, k.Compaction = got.ExpandedBytes, got.Compaction
 				k.StateBytes = got.StateBytes

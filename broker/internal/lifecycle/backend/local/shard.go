@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -50,6 +51,7 @@ func (b *Backend) openShard(e *catalog.Entry, i int, sl *slot) (*Shard, error) {
 		err = b.openMemory(k, e, i, sl.openedBefore)
 	} else {
 		k.Archive = archive{k}
+		k.CheckCapacity = func() error { return cmp.Or(b.cfg.StateMemory.CheckWAL(), k.Health.SpaceError()) }
 		err = b.openDurable(k, e, i, copied)
 	}
 	if err != nil {

@@ -37,7 +37,7 @@ func (b *Backend) logState(key replica.ShardKey) *logState {
 }
 
 // replicaOf returns the local replica of a shard, or nil.
-func (b *Backend) replicaOf(g *group, key replica.ShardKey) *backend.Shard {
+func (b *Backend) replicaOf(g *group, id uint32, key replica.ShardKey) *backend.Shard {
 	s, ok := g.Shard(key)
 	if !ok {
 		return nil
@@ -49,6 +49,7 @@ func (b *Backend) replicaOf(g *group, key replica.ShardKey) *backend.Shard {
 	k := state.shard.Load()
 	if k == nil || k.Shard != s {
 		k = &backend.Shard{Shard: s, Segments: state.segments, Health: state.health, OpenedAt: state.openedAt, Archive: archive{g, key, state.health}}
+		k.CheckCapacity = func() error { return b.checkCapacity(id) }
 		state.shard.Store(k)
 	}
 	return k

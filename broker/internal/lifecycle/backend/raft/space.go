@@ -31,6 +31,14 @@ func (b *Backend) admitPublish(id uint32, key replica.ShardKey) error {
 	return stream.DiskFull(datadir.ErrFull)
 }
 
+// checkCapacity returns the cause for which admitPublish would reject a publish, and records nothing.
+func (b *Backend) checkCapacity(id uint32) error {
+	if b.cfg.Store.Cluster.LacksSpace(id) {
+		return datadir.ErrFull
+	}
+	return b.cfg.Store.Cluster.CheckWAL(id)
+}
+
 // AdmitEntry implements quorum.NodeConfig.Admit. It rejects entries with records when disk space is low, so that the
 // replica falls behind instead of consuming the space that the metadata group needs. It does the same while the
 // write-ahead log is blocked.

@@ -86,7 +86,7 @@ func (s *quorumStream) Status(shard int) (st backend.Status) {
 	id := e.Places[shard].Group
 	g := s.groups[id].Load()
 	if g != nil {
-		st.Shard = s.replicaOf(g, shardKey(e, shard))
+		st.Shard = s.replicaOf(g, id, shardKey(e, shard))
 		if st.Shard != nil && !st.Shard.Leads() {
 			if err := g.NotLoaded(shardKey(e, shard)); err != nil {
 				st.Problem = backend.OpenProblem(shard, err)
