@@ -115,7 +115,7 @@ func (o *exportOptions) printRecords(ctx context.Context, out io.Writer, dir *of
 	if e := dir.Entry(&shards[len(shards)-1]); e != nil {
 		layout = new(e.Layout())
 	}
-	return printLogs(ctx, out, o.output.value, layout, logs)
+	return printLogs(ctx, out, func() printer { return newPrinter(o.output.value) }, layout, logs)
 }
 
 // selectShards returns the requested shards of exactly one incarnation.

@@ -29,7 +29,7 @@ type exportedShard struct {
 }
 
 // printLogs merges logs that are sorted by index, and yields each when it is finished. Without a layout, append times decide.
-func printLogs(ctx context.Context, out io.Writer, format string, layout *shardplan.Layout, logs []shardLog) iter.Seq[exportedShard] {
+func printLogs(ctx context.Context, out io.Writer, printerOfShard func() printer, layout *shardplan.Layout, logs []shardLog) iter.Seq[exportedShard] {
 	ranked := layout == nil || layout.KeysSpanShards()
 	if layout == nil {
 		layout = &shardplan.Layout{}
@@ -40,7 +40,7 @@ func printLogs(ctx context.Context, out io.Writer, format string, layout *shardp
 		scans := map[uint32]func() (struct{}, bool){} // each prints until the merge selects another shard
 		for _, log := range logs {
 			resume, stop := iter.Pull(func(pause func(struct{}) bool) {
-				finished = log.print(ctx, out, format, func(offset uint64, a *wire.Attributes) error {
+				finished = log.print(ctx, out, printerOfShard(), func(offset uint64, a *wire.Attributes) error {
 					for ranked && !merge.Admit(merge.Ticket(offset, a)) {
 						if !pause(struct{}{}) {
 							return context.Canceled
@@ -67,8 +67,8 @@ func printLogs(ctx context.Context, out io.Writer, format string, layout *shardp
 }
 
 // print calls awaitTurn before it prints each record.
-func (l shardLog) print(ctx context.Context, out io.Writer, format string, awaitTurn func(offset uint64, a *wire.Attributes) error) exportedShard {
-	printer, n := newPrinter(format), 0
+func (l shardLog) print(ctx context.Context, out io.Writer, p printer, awaitTurn func(offset uint64, a *wire.Attributes) error) exportedShard {
+	n := 0
 	var next, gap, skipped uint64
 	stored, err := l.scan(func(r seglog.Record) error {
 		events, err := logpage.Events(&r)
@@ -89,7 +89,7 @@ func (l shardLog) print(ctx context.Context, out io.Writer, format string, await
 					return err
 				}
 				e := client.Event{Offset: offset, HasOffset: true, Gap: gap, Skipped: skipped, Payload: payload, Metadata: client.NewMetadata(a)}
-				if err := printer.print(out, l.index, e); err != nil {
+				if err := p.print(out, l.index, e); err != nil {
 					return err
 				}
 				n, gap, skipped = n+1, 0, 0

@@ -39,6 +39,7 @@ type inputRecord struct {
 	client.Message
 
 	location string
+	origin   *recordOrigin // nil unless the record is a JSON line with an offset
 }
 
 // forEachRecord passes every record to the yield callback, which may retain it, until the input ends or a call fails.
@@ -146,7 +147,7 @@ func (in *input) readLines(r io.Reader, name string, yield func(inputRecord) err
 }
 
 func (in *input) emit(payload []byte, location string, yield func(inputRecord) error) error {
-	m := client.Message{Key: in.key, Keyed: in.keyed, Payload: payload, Headers: in.headers}
+	m := inputRecord{Message: client.Message{Key: in.key, Keyed: in.keyed, Payload: payload, Headers: in.headers}, location: location}
 	if in.json {
 		if len(bytes.TrimSpace(payload)) == 0 {
 			return nil
@@ -169,7 +170,7 @@ func (in *input) emit(payload []byte, location string, yield func(inputRecord) e
 	if len(m.Payload) > wire.MaxRecord {
 		return fmt.Errorf("%s: record exceeds the limit of %d bytes", location, wire.MaxRecord)
 	}
-	return yield(inputRecord{m, location})
+	return yield(m)
 }
 
 var errCRLines = errors.New(`the lines end in CR instead of LF; convert them with tr '\r' '\n', or pass --whole to publish one record`)

@@ -32,7 +32,7 @@ A tenant's revocations are copied if these permissions cover all of its streams.
 		`  felix mirror run --source east.yaml
   felix mirror promote orders --source east.yaml`)
 	cmd.AddCommand(a.mirrorRunCommand(), a.mirrorStatusCommand(), a.mirrorPromoteCommand(), a.mirrorAbortCommand(), a.mirrorDrillCommand(),
-		a.mirrorExportCommand(), a.mirrorResyncCommand())
+		a.mirrorExportCommand(), a.mirrorFailbackCommand(), a.mirrorResyncCommand())
 	return cmd
 }
 
@@ -42,6 +42,7 @@ type mirrorSession struct {
 
 	sourceFile string
 	sources    settings.Sources
+	source     *settings.Settings // set by loadSource
 }
 
 // withMirror adds the flags that all mirror commands share, and makes cmd call run.
@@ -90,6 +91,7 @@ func (m *mirrorSession) loadSource() error {
 	case s.AdminAddr.Value == "" || s.Token.Value == "" && s.CertFile.Value == "":
 		err = fmt.Errorf("context file %s must set admin, and token or cert_file", m.sourceFile)
 	default:
+		m.source = s
 		m.Source, err = s.LongLivedAdmin(mirror.Connections)
 	}
 	if err != nil {

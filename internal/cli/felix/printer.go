@@ -52,6 +52,8 @@ type jsonRecord struct {
 	Base64  []byte  `json:"payload_base64,omitempty"`
 
 	jsonMetadata
+
+	Failback *jsonFailback `json:"failback,omitempty"`
 }
 
 type jsonPrinter struct{}
@@ -71,7 +73,11 @@ func newJSONRecord(shard uint32, e client.Event) jsonRecord {
 }
 
 func (jsonPrinter) print(w io.Writer, shard uint32, e client.Event) error {
+	return newJSONRecord(shard, e).write(w)
+}
+
+func (r jsonRecord) write(w io.Writer) error {
 	encoder := json.NewEncoder(w)
 	encoder.SetEscapeHTML(false)
-	return encoder.Encode(newJSONRecord(shard, e))
+	return encoder.Encode(r)
 }

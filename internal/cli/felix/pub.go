@@ -19,6 +19,8 @@ type pubOptions struct {
 	publisher client.PublisherConfig
 	rate      float64
 	quiet     bool
+	overwrite string
+	progress  *failbackProgress // set only by `felix mirror failback`
 }
 
 func (a *app) pubCommand() *cobra.Command {
@@ -40,6 +42,11 @@ minutes, up to 500,000 IDs, and its newest 10,000 for 24 hours. Payloads are not
 With --from-json, each line is a record as 'felix sub --json' prints it. Keys, headers and tombstones are copied. The
 copies get new offsets and times, and their keys select their shards. The order of headers can change, and Kafka
 timestamps are not copied.
+
+The output of 'felix mirror export' for a compacted stream never replaces a newer value. Only the last record of each
+key is published, and only if the destination has not written that key since. A key without any record there is skipped
+once its tombstone could have expired, and the exit status is then 1. Each skipped key is printed. --overwrite publishes
+them anyway. These checks need the permission to subscribe.
 
 A single RECORD of "-" also reads standard input. To publish a dash, write "-- -".
 
@@ -70,6 +77,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 	f.StringVar(&o.separator, "key-separator", "", "split each input record into key and payload at the first occurrence of this string")
 	f.BoolVar(&o.tombstone, "tombstone", false, "publish a null value for --key, or else for each input record as a key")
 	f.BoolVar(&o.json, "from-json", false, "read records with their keys and headers, as 'felix sub --json' prints them")
+	f.StringVar(&o.overwrite, "overwrite", overwriteNone, "with the output of 'felix mirror export', the skipped records to publish anyway: none, absent (keys that may have been deleted) or all")
 	shard := f.Uint32("shard", 0, "with --tombstone and --key, the shard to delete the key from, if a Kafka producer stored it there")
 	f.IntVar(&o.publisher.MaxBatchRecords, "batch", 0, "maximum records per batch (default 64)")
 	f.DurationVar(&o.publisher.Linger, "linger", 0, "time to wait for more records before sending a partial batch")
@@ -108,9 +116,14 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 }
 
 func (o *pubOptions) validate() error {
+	if err := checkOverwrite(o.overwrite); err != nil {
+		return err
+	}
 	switch {
 	case o.json && (o.keyed || o.separator != "" || o.tombstone || o.whole || o.exact):
 		return usagef("--from-json cannot be combined with --key, --key-separator, --tombstone, --whole or --exact")
+	case o.overwrite != overwriteNone && !o.json:
+		return usagef("--overwrite requires --from-json")
 	case o.keyed && o.separator != "":
 		return usagef("--key and --key-separator are mutually exclusive")
 	case o.tombstone && (o.separator != "" || o.keyed && len(o.args)+len(o.files) > 0):
@@ -147,7 +160,11 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }()             // the publishers are closed first and report their own errors
+	defer func() { _ = c.Close() }() // the publishers are closed first and report their own errors
+	return a.pubThrough(ctx, c, stream, o)
+}
+
+func (a *app) pubThrough(ctx context.Context, c *client.Client, stream client.Stream, o *pubOptions) (err error) {
 	if o.id != "" && isMissing(ctx, c, stream) { // the publisher would retry until its timeout
 		return fmt.Errorf("publish to %s: %w", stream, &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Message: "the stream does not exist"})
 	}
@@ -176,8 +193,11 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 		progress.Done()
 	}
 
-	t := newPubRun(progress)
+	t := newPubRun(progress, o.progress)
 	t.firstPublisher = probe
+	t.guard = &failbackGuard{client: c, stream: stream, options: o, warn: func(format string, args ...any) {
+		progress.Suspend(func() { fmt.Fprintf(a.env.Stderr, format+"\n", args...) })
+	}}
 	var reporting sync.WaitGroup
 	if !o.quiet {
 		reporting.Go(func() { t.reportRetries(p, a.notice) })

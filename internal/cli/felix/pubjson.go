@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -21,8 +22,9 @@ import (
 const maxJSONLine = 7 * wire.MaxRecord
 
 // jsonMessage returns the message to publish for a line. The nulls that only Kafka producers can send become empty.
-func (in *input) jsonMessage(line []byte, location string) (client.Message, error) {
+func (in *input) jsonMessage(line []byte, location string) (inputRecord, error) {
 	m, err := parseJSONRecord(line)
+	m.location = location
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // its own message names Go types
 		err = fmt.Errorf("%s cannot be a JSON %s", cmp.Or(strings.TrimPrefix(wrong.Field, "jsonMetadata."), "a line"), wrong.Value)
 	}
@@ -40,14 +42,19 @@ func (in *input) jsonMessage(line []byte, location string) (client.Message, erro
 
 // parseJSONRecord returns the message in a line of `felix sub --json`. It rejects unknown fields, so that other JSON
 // does not silently lose its contents.
-func parseJSONRecord(line []byte) (client.Message, error) {
+func parseJSONRecord(line []byte) (inputRecord, error) {
 	var r jsonRecord
 	decoder := json.NewDecoder(bytes.NewReader(line))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&r); err != nil {
-		return client.Message{}, err
+		return inputRecord{}, err
 	}
-	m := client.Message{Payload: r.Base64, Key: r.KeyBase64, Keyed: r.Key != nil || r.KeyBase64 != nil, Tombstone: r.Null, Headers: r.headers()}
+	m := inputRecord{Message: client.Message{Payload: r.Base64, Key: r.KeyBase64, Keyed: r.Key != nil || r.KeyBase64 != nil, Tombstone: r.Null, Headers: r.headers()}}
+	if r.Offset != nil {
+		m.origin = &recordOrigin{shard: r.Shard, offset: *r.Offset, failback: r.Failback}
+		m.origin.time, _ = time.Parse(time.RFC3339Nano, r.Time) // only "failback" needs the time, which is checked below
+	}
+	lacksOrigin := m.origin == nil || m.origin.time.IsZero()
 	if r.Payload != nil {
 		m.Payload = []byte(*r.Payload)
 	}
@@ -65,6 +72,8 @@ func parseJSONRecord(line []byte) (client.Message, error) {
 		return m, errors.New("a key or payload is given both as text and in base64")
 	case r.Null && len(m.Payload) > 0:
 		return m, errors.New(`a record with "null" cannot have a payload`)
+	case r.Failback != nil && (lacksOrigin || !m.Keyed):
+		return m, errors.New(`a record with "failback" needs its "key", "offset" and "time"`)
 	case !r.Null && m.Payload == nil:
 		return m, errors.New(`the record needs "payload", "payload_base64" or "null"`)
 	}

@@ -27,7 +27,7 @@ func FuzzPubReadsWhatSubPrints(f *testing.F) {
 		e := client.Event{Payload: want.Payload, Metadata: &client.Metadata{Keyed: true, Key: key, Null: tombstone, Headers: want.Headers}}
 		testkit.Must(t, jsonPrinter{}.print(&line, 0, e))
 		got, err := parseJSONRecord(line.Bytes())
-		if diff := cmp.Diff(want, got, cmp.Comparer(bytes.Equal)); err != nil || diff != "" {
+		if diff := cmp.Diff(want, got.Message, cmp.Comparer(bytes.Equal)); err != nil || diff != "" {
 			t.Errorf("parse %s: error %v (-want +got):\n%s", &line, err, diff)
 		}
 	})
@@ -37,6 +37,7 @@ func TestPubRejectsOtherJSON(t *testing.T) {
 	for _, line := range []string{
 		`text`, `null`, `{}`, `{"key":"k"}`, `{"payload":"v","price":1}`, `{"payload":{"n":1}}`, `{"payload":"a"}{"payload":"b"}`, "{\"payload\":\"\xe9\"}",
 		`{"null":true,"key":"k","payload":"v"}`, `{"payload":"a","payload_base64":"Yg=="}`, `{"payload":"","key":"a","key_base64":"Yg=="}`,
+		`{"payload":"v","key":"k","offset":1,"failback":{}}`,
 	} {
 		if m, err := parseJSONRecord([]byte(line)); err == nil {
 			t.Errorf("parse %s: got %+v, want an error", line, m)

@@ -14,6 +14,7 @@ import (
 // acknowledgements in record order.
 type pubRun struct {
 	progress       *term.Progress
+	failback       *failbackProgress // may be nil
 	begin          time.Time
 	pending        chan inflightRecord
 	firstFailure   chan struct{} // closed when the first record fails
@@ -23,6 +24,7 @@ type pubRun struct {
 	// acknowledgement. With --unacked, that acknowledgement reveals a missing stream or permission. Without --unacked,
 	// firstPublisher saves the producer ID request when the input has only one record.
 	firstPublisher *client.Publisher
+	guard          *failbackGuard // used only by the goroutine that reads the input
 
 	// The collectAcks goroutine writes the remaining fields. Read them only after the wait method returns.
 	acked                int
@@ -42,11 +44,12 @@ type inflightRecord struct {
 
 	bytes    int
 	location string
+	origin   *recordOrigin
 }
 
-func newPubRun(progress *term.Progress) *pubRun {
+func newPubRun(progress *term.Progress, failback *failbackProgress) *pubRun {
 	t := &pubRun{
-		progress: progress, begin: time.Now(), pending: make(chan inflightRecord, 1<<16),
+		progress: progress, failback: failback, begin: time.Now(), pending: make(chan inflightRecord, 1<<16),
 		firstFailure: make(chan struct{}), done: make(chan struct{}),
 	}
 	go t.collectAcks()
@@ -65,7 +68,7 @@ func (t *pubRun) publishInput(ctx context.Context, p *client.Publisher, o *pubOp
 	messages := make(chan inputRecord, 64)
 	ended := make(chan error, 1)
 	go func() {
-		ended <- o.forEachRecord(func(m inputRecord) error {
+		ended <- t.guard.filter(ctx, o.forEachRecord, func(m inputRecord) error {
 			select {
 			case messages <- m:
 				return nil
@@ -115,7 +118,7 @@ func (t *pubRun) publish(ctx context.Context, p *client.Publisher, m inputRecord
 	if err != nil {
 		return fmt.Errorf("%s: %w", m.location, err)
 	}
-	t.pending <- inflightRecord{pending, len(m.Payload), m.location}
+	t.pending <- inflightRecord{pending, len(m.Payload), m.location, m.origin}
 	if alone {
 		return p.Flush(ctx)
 	}
@@ -138,6 +141,8 @@ func (t *pubRun) collectAcks() {
 		t.acked++
 		if t.failed > 0 {
 			t.ackedLater++
+		} else if t.failback != nil {
+			t.failback.acknowledged(p.origin)
 		}
 		t.bytes += uint64(p.bytes)
 		t.progress.Add(1)

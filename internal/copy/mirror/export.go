@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
@@ -16,6 +17,13 @@ type Extra struct {
 	Stream *admin.Stream
 	// From has the first such offset of each shard.
 	From []uint64
+	// Exact reports whether the source is known to lack every record from those offsets on.
+	Exact bool
+	// Compacted reports whether either stream is compacted, so that a record replaces the value of its key.
+	Compacted bool
+	// TombstoneLifetime is how long the source retains a deletion at least, unless its size limit removes it. It is 0
+	// if the source shares no history with the target, so that none of its deletions concerns these records.
+	TombstoneLifetime time.Duration
 
 	client *admin.Client
 }
@@ -33,17 +41,30 @@ func (r Runbook) FindExtra(ctx context.Context, name admin.Name) (*Extra, error)
 	case unavailableShard(p.dst, "target") != "":
 		return nil, errors.New(unavailableShard(p.dst, "target"))
 	}
-	extra := &Extra{Stream: p.dst, From: make([]uint64, logShards(p.dst)), client: r.Target}
+	extra := &Extra{Stream: p.dst, From: make([]uint64, logShards(p.dst)), Exact: true, client: r.Target}
+	extra.Compacted = p.dst.Spec.Compaction.Enabled || p.src != nil && p.src.Spec.Compaction.Enabled
+	if p.src != nil && p.isRelated() {
+		extra.TombstoneLifetime = tombstoneLifetime(p.src)
+	}
 	for i := range extra.From {
 		var known bool
 		if extra.From[i], known, err = r.sharedEnd(ctx, p, i); err != nil {
 			return nil, wrap(fmt.Sprint("compare shard ", i), err)
 		}
 		if shard, _ := shardOf(p.dst, i); !known && shard.NextOffset > shard.OldestOffset {
+			extra.Exact = false
 			adminretry.Noticef(ctx, "the clusters do not show where shard %d began to differ, so all its records are exported", i)
 		}
 	}
 	return extra, nil
+}
+
+func tombstoneLifetime(st *admin.Stream) time.Duration {
+	lifetime := time.Duration(st.Spec.Compaction.TombstoneLifetime)
+	if age := time.Duration(st.Spec.Retention.MaxAge); age > 0 {
+		return min(lifetime, age)
+	}
+	return lifetime
 }
 
 // sharedEnd returns the offset below which the source has, or had, every record of the target's shard.

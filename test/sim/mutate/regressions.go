@@ -152,6 +152,12 @@ var regressions = []bug{
 		"len(pending) == 0",
 		"${0} || BUG",
 	},
+	{
+		"failback-replaces-newer-value",
+		scripted("internal/cli/felix", "TestPublishedExportReplacesNoNewerValue"), "internal/cli/felix/pubfailback.go",
+		"v == failbackNewer",
+		"${0} && !BUG",
+	},
 
 	// The explorer itself.
 	{
