@@ -10,7 +10,11 @@ import (
 const (
 	inOtherCluster = " in the other cluster"
 
-	resyncOrForce   = "; 'felix mirror resync' discards the standby, and 'felix mirror promote --force' makes it writable"
+	// Advice that discards a stream first names the ways to keep its records, which can be the only copy.
+	resyncOrForce = "; the standby can have records that the source lacks: 'felix mirror promote --force' makes it writable, " +
+		"or save them with 'felix mirror export' before 'felix mirror resync' discards it"
+	backUpFirst = "save its records with 'felix backup create', and then "
+
 	repeatPromotion = "no cluster accepts writes until the promotion ends; if it was interrupted, repeat "
 	repeatAbort     = "no cluster accepts writes until the switch is aborted; if that was interrupted, repeat 'felix mirror abort'"
 	twoWriters      = "both clusters accept writes after a forced promotion; "
@@ -170,7 +174,7 @@ func decideWritable(p pair) verdict {
 	stop := func(reason string) verdict { return idle(mirrorstatus.Stopped, reason) }
 	switch {
 	case isDrill(p.dst) && p.src == nil:
-		return stop("the source was deleted during a drill; delete this stream too, or keep it with 'felix mirror promote --force'")
+		return stop("the source was deleted during a drill; this stream can have the only copy: keep it with 'felix mirror promote --force', or " + backUpFirst + "delete this stream too")
 	case isDrill(p.dst):
 		return decideAlone(p.dst)
 	case p.src == nil:
@@ -186,20 +190,20 @@ func decideWritable(p pair) verdict {
 	case p.reversed().failoverLeftStranger():
 		return stop("the other cluster's stream accepts writes too, after a failover; 'felix mirror promote --force'" + inOtherCluster + ", with its name, makes this stream read-only")
 	case !p.isRelated():
-		return stop("the target has an unrelated stream with this name; delete that stream to mirror the source")
+		return stop("the target has an unrelated stream with this name; to mirror the source instead, " + backUpFirst + "delete that stream")
 	case p.failoverSupersedes():
 		return verdict{state: mirrorstatus.Writable, fences: true, reason: "the former source still accepts writes; a running mirror or 'felix mirror promote --force' makes it read-only"}
 	case p.reversed().failoverSupersedes():
 		return stop("both clusters accept writes after a failover; a running mirror or 'felix mirror promote --force'" + inOtherCluster + " makes this stream read-only")
 	case p.reversed().needsFence():
 		return stop(twoWriters + "if the other cluster is production, 'felix mirror promote --force'" + inOtherCluster + " makes this stream read-only; " +
-			"if this one is, 'felix mirror resync'" + inOtherCluster + " discards that stream")
+			"if this one is, save that stream's extra records with 'felix mirror export'" + inOtherCluster + ", and then discard them with 'felix mirror resync'" + inOtherCluster)
 	case p.src.Mirror.Turn >= p.dst.Mirror.Turn:
 		return stop(twoWriters + "if the other cluster is production, " + p.discardAdvice())
 	case p.dst.Mirror.Forced:
 		reason := "the other cluster's stream still accepts writes; if this cluster is production, 'felix mirror promote --force' makes that stream read-only"
 		if p.dst.Mirror.Reason == "" {
-			reason += "; if the promotion was a drill, 'felix mirror resync' discards this stream"
+			reason += "; if the promotion was a drill, " + p.discardAdvice()
 		}
 		return idle(mirrorstatus.Writable, reason)
 	}
@@ -210,10 +214,16 @@ func decideWritable(p pair) verdict {
 func decideStandby(p pair) verdict {
 	fenced := p.dst.Mirror.Reason == admin.RoleFailover && logShards(p.dst) > 0
 	if p.src == nil {
-		reason := "the source was deleted, or its token cannot see it; check --source first, then delete the standby or make it writable with 'felix mirror promote --force'"
+		reason := "the source was deleted, or its token cannot see it; check --source first; the standby can have the only copy: " +
+			"make it writable with 'felix mirror promote --force', or " + backUpFirst + "delete the standby"
 		return verdict{state: mirrorstatus.Stopped, reason: reason, orphaned: !fenced}
 	}
-	stop := func(cause string) verdict { return idle(mirrorstatus.Stopped, cause+resyncOrForce) }
+	stop := func(cause string) verdict {
+		if p.src.Mirror.Standby { // a resync would be refused
+			return idle(mirrorstatus.Stopped, cause+"; mirror the cluster that accepts writes, or make this standby writable with 'felix mirror promote --force'")
+		}
+		return idle(mirrorstatus.Stopped, cause+resyncOrForce)
+	}
 	switch src, dst := p.src.Mirror, p.dst.Mirror; {
 	case isDrill(p.src):
 		return idle(mirrorstatus.Stopped, "the other cluster's stream is in a drill, and no production stream accepts writes; 'felix mirror promote --force' makes this one writable")
@@ -233,7 +243,7 @@ func decideStandby(p pair) verdict {
 	case !src.Standby && src.Turn == dst.Turn:
 		return copying(mirrorstatus.Copying, "")
 	case !src.Standby && src.Turn > dst.Turn: // promoting the standby would create a second writer
-		return idle(mirrorstatus.Stopped, "the source was promoted without this standby; 'felix mirror resync' discards the standby")
+		return idle(mirrorstatus.Stopped, "the source was promoted without this standby; "+p.discardAdvice())
 	case !src.Standby:
 		return stop("the source was rolled back to before this standby's last switch")
 	case src.Peer != p.dst.Incarnation:

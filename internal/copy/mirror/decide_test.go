@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -63,6 +64,59 @@ func TestAdviceCreatesNoSecondWriterAfterAFailover(t *testing.T) {
 	for _, p := range []pair{{rival, production}, {production, rival}} {
 		if v := decide(p); v.fences || v.reason == "" || strings.Contains(v.reason, "drill") {
 			t.Errorf("decide after two failovers: got %+v, want advice without a fence or a drill", v)
+		}
+	}
+}
+
+func TestAdviceToDiscardFirstNamesAWayToKeepTheRecords(t *testing.T) {
+	var streams []*admin.Stream
+	for _, role := range []admin.Mirror{
+		{},
+		{Standby: true},
+		{Standby: true, Stopped: "diverged"},
+		{Standby: true, Demoted: true},
+		{Forced: true},
+		{Forced: true, Reason: admin.RoleFailover},
+		{Forced: true, Reason: admin.RoleDrill},
+		{Standby: true, Reason: admin.RoleSourceDeleted},
+	} {
+		for role.Turn = range uint64(3) {
+			streams = append(streams, &admin.Stream{Spec: admin.StreamSpec{Durability: "Durable", Shards: 1}, Mirror: role})
+		}
+	}
+	discards, saves := regexp.MustCompile(`'felix mirror resync'|delete (the|this|that|it) `), regexp.MustCompile(`'felix (mirror export|backup create)'`)
+	advised := 0
+	check := func(p pair) {
+		reason := decide(p).reason + " "
+		if at := discards.FindStringIndex(reason); at != nil {
+			if advised++; !saves.MatchString(reason[:at[0]]) {
+				t.Fatalf("advice for %+v and %+v: got %q, want an export or a backup before the records are discarded", p.src, p.dst, reason)
+			}
+		}
+	}
+	for _, dst := range streams {
+		check(pair{dst: dst})
+		for _, src := range streams {
+			for _, peers := range [][2]string{{"west", "east"}, {"other", "east"}, {"other", "another"}, {"", ""}} {
+				east, west := *src, *dst
+				east.Incarnation, east.Mirror.Peer = "east", peers[0]
+				west.Incarnation, west.Mirror.Peer = "west", peers[1]
+				check(pair{&east, &west})
+			}
+		}
+	}
+	if advised == 0 {
+		t.Error("advice: got none that discards records, want some")
+	}
+}
+
+func TestResyncNamesRecordsThatTheSourceHasRemoved(t *testing.T) {
+	spec := admin.StreamSpec{Durability: "Durable", Shards: 1}
+	dst := &admin.Stream{Spec: spec, Mirror: admin.Mirror{Standby: true, Peer: "east"}, Shards: []admin.Shard{{OldestOffset: 5, NextOffset: 10}}}
+	for oldest, want := range map[uint64]bool{5: false, 20: true} {
+		src := &admin.Stream{Spec: spec, Incarnation: "east", Shards: []admin.Shard{{OldestOffset: oldest, NextOffset: 30}}}
+		if got := strings.Join(resyncEffects(pair{src, dst}), "; "); strings.Contains(got, "the source has removed") != want {
+			t.Errorf("effects if the source begins at %d: got %q, want a warning: %t", oldest, got, want)
 		}
 	}
 }

@@ -66,6 +66,9 @@ func (r Runbook) previewFailback(ctx context.Context, p pair, rescue func(contex
 		effects = append(effects, "they follow production's newer records, and each becomes the latest of its key")
 	}
 	effects = append(effects, "the stream is then deleted here with its consumer groups and dead letters, and copied again; 'felix backup create' saves those")
+	if p.hasOlderRecords() {
+		effects = append(effects, olderRecordsEffect)
+	}
 	return Plan{Effects: effects, Apply: func(ctx context.Context) error {
 		if err := rescue(ctx, extra); err != nil {
 			return fmt.Errorf("fail back %s: %w; the stream retains its records: repeat the command, or once they are saved, discard them with 'felix mirror resync'", name, err)

@@ -178,7 +178,7 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 	}
 	orphaned := p.dst.Mirror.Reason == admin.RoleSourceDeleted && !reachable
 	if orphaned {
-		add("%s, so the promotion brings deleted records back; to avoid that, delete the standby first", deletedReason)
+		add("%s, so the promotion brings deleted records back; to avoid that, back the standby up if you may need them, and delete it first", deletedReason)
 	}
 	if age := time.Duration(p.dst.Spec.Retention.MaxAge); age > 0 && logShards(p.dst) > 0 && (orphaned || p.dst.Mirror.Stopped != "" || !newest.IsZero() && now.Sub(newest) > age) {
 		add("retention resumes at once and removes the records that are older than %s; to keep them, back the standby up first", age)

@@ -21,7 +21,8 @@ const listTimeout = 15 * time.Second
 
 var (
 	errSameCluster          = errors.New("the source and the target are the same cluster; --source must name the other cluster")
-	errDeletedAfterFailover = errors.New("the stream was deleted here after a failover; to discard its records in the other cluster too, delete it in the other cluster; otherwise bring its old records back with 'felix mirror resync'")
+	errDeletedAfterFailover = errors.New("the stream was deleted here after a failover; the other cluster can have the only copy: bring its old records back with 'felix mirror resync', or " +
+		backUpFirst + "delete it in the other cluster")
 )
 
 // Mirror connects a target cluster to its source. Its fields must not change while it is in use.

@@ -118,10 +118,26 @@ func resyncEffects(p pair) []string {
 	if p.isRelated() && p.dst.Mirror.Turn > p.src.Mirror.Turn {
 		effects = append(effects, "the target was promoted more recently than the source; check that you have not swapped the clusters")
 	}
+	if p.isRelated() && logShards(p.dst) > 0 && p.hasOlderRecords() {
+		effects = append(effects, olderRecordsEffect)
+	}
 	if v := decide(p); v.copies {
 		effects = append(effects, "copying has not stopped, so a resync may be unnecessary")
 	}
 	return effects
+}
+
+const olderRecordsEffect = "the target has old records that the source has removed, and they are not copied again; 'felix backup create' saves them, but an export may not"
+
+// hasOlderRecords reports whether a shard of the target retains offsets below the source's oldest.
+func (p pair) hasOlderRecords() bool {
+	for i := range logShards(p.dst) {
+		src, _ := shardOf(p.src, i)
+		if dst, known := shardOf(p.dst, i); known && dst.OldestOffset < min(dst.NextOffset, src.OldestOffset) {
+			return true
+		}
+	}
+	return false
 }
 
 // contents counts offsets, which include control records and compacted records.

@@ -54,7 +54,7 @@ func (r Runbook) announceLeftBehind(ctx context.Context) {
 		switch p := c.pair(name); {
 		case name.IsCache():
 			adminretry.Noticef(ctx, "%s is not mirrored and stays writable in the source; to move it, stop its writers, run 'felix backup create' in the source, "+
-				"and then 'felix backup restore' in the target, after deleting any older copy there", name.CatalogName().Describe())
+				"and then 'felix backup restore' in the target; if the target has a copy, which can have newer values, back it up before you delete it", name.CatalogName().Describe())
 		case c.target.err == nil && p.staysBehind():
 			adminretry.Noticef(ctx, "%s has no standby that follows it, and stays writable in the source", name)
 		}
