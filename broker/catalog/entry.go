@@ -72,6 +72,12 @@ func (e *Entry) NewLogOffset(shard int) uint64 {
 	return max(e.FirstOffsets[shard], (&tombstone{floors: e.floors, floor: e.floor}).highestFloor())
 }
 
+// AddedShardOffset returns the highest first offset that a shard would have if it were added now.
+func (e *Entry) AddedShardOffset() uint64 {
+	unused := e.floors[min(len(e.floors), len(e.FirstOffsets)):]
+	return (&tombstone{floors: unused, floor: e.floor}).highestFloor()
+}
+
 // firstOffset returns a shard's first offset in this incarnation. The shard need not exist yet.
 func (e *Entry) firstOffset(shard int) uint64 {
 	if shard < len(e.floors) {

@@ -361,3 +361,37 @@ func TestUnselectedStreamDoesNotFailTheCheck(t *testing.T) {
 		}
 	})
 }
+
+func TestShardAddedToARecreatedStandbyHasNoGap(t *testing.T) {
+	for name, recreate := range map[string]func(east, west *region){
+		"drill": func(east, west *region) {
+			west.mustRun(east, Runbook.StartDrill, "")
+			west.publish("rehearsal")
+			west.mustRun(east, Runbook.EndDrill, "")
+		},
+		"resync": func(east, west *region) { west.mustRun(east, Runbook.Resync, "", ordersName) },
+	} {
+		withRegions(t, func(t *testing.T, east, west *region) {
+			west.copyOnce(east)
+			recreate(east, west)
+			west.copyOnce(east)
+			west.mustRun(east, Runbook.Switch, "")
+			_, err := west.api.UpdateStream(t.Context(), ordersName, admin.StreamChange{Shards: new(uint32(2))})
+			testkit.Must(t, err)
+			west.publish("a", "b", "c", "d", "e", "f")
+			east.copyOnce(west)
+			for _, r := range []*region{west, east} {
+				cfg := client.SubscribeConfig{Start: client.Earliest(), OnGap: func(from, to uint64) {
+					t.Errorf("replay in %s after a %s: got a gap from %d to %d, want none", r.Name, name, from, to)
+				}}
+				sub, err := r.Client().SubscribeAll(t.Context(), ordersStream, client.StreamConfig{SubscribeConfig: cfg, ToEnd: true})
+				testkit.Must(t, err)
+				for range 9 {
+					_, err := sub.Next(t.Context())
+					testkit.Must(t, err)
+				}
+				testkit.Must(t, sub.Close())
+			}
+		})
+	}
+}

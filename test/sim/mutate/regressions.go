@@ -158,6 +158,12 @@ var regressions = []bug{
 		"v == failbackNewer",
 		"${0} && !BUG",
 	},
+	{
+		"added-shard-begins-after-the-drill",
+		scripted("internal/copy/mirror", "TestShardAddedToARecreatedStandbyHasNoGap"), "broker/internal/ops/adminapi/roles.go",
+		"inherited == 0",
+		"(${0} || BUG)",
+	},
 
 	// The explorer itself.
 	{

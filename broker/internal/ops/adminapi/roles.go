@@ -247,12 +247,20 @@ func (a Backups) finishPromotion(ctx context.Context, e *catalog.Entry, highest 
 	if _, err := a.stepShards(ctx, e, roleOpen, resume); err != nil {
 		return nil, err
 	}
-	if end := slices.Max(append(ends, resume)); end >= seglog.MinGapEnd {
-		// An earlier gap may stand for whole shards, whose offsets added shards must not reuse. Subscribers take the offsets
-		// between the latest end of a gap and a shard's first offset for removed records, so there must be none.
-		resume = offsetgap.LatestEnd(end + offsetgap.Unit - 1)
-	}
+	resume = addedShardStart(slices.Max(append(ends, resume)), e.AddedShardOffset())
 	return a.stepCatalog(ctx, e, catalog.MirrorStep{Action: catalog.FinishPromotion, Epoch: e.Mirror.Epoch, Resume: resume})
+}
+
+// addedShardStart returns the first offset of shards that are added after a promotion. end is the highest end of the
+// stream's shards, and inherited is above the offsets of deleted streams with its name, such as that of a drill.
+//
+// An added shard must not reuse those offsets, or any that a gap stands for. In a copied stream, subscribers take the
+// offsets between the latest end of a gap and a shard's first offset for removed records, so there must be none.
+func addedShardStart(end, inherited uint64) uint64 {
+	if end < seglog.MinGapEnd && inherited == 0 {
+		return 0
+	}
+	return offsetgap.LatestEnd(max(end, inherited, seglog.MinGapEnd) + offsetgap.Unit - 1)
 }
 
 // roleEntry returns the newest entry of one incarnation of a stream.
