@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"net/http"
 	"net/url"
+	"slices"
 )
 
 // StandbyStates is the optional part of Backups that copies a shard's key-value state to its standby. A copy starts
@@ -28,6 +29,9 @@ const (
 	ScopeAll StateScope = "all"
 	// ScopeProducers selects the sequences of idempotent producers. It has the requirements of ScopeAll.
 	ScopeProducers StateScope = "producers"
+	// ScopeMessageIDs selects the message IDs of a range of records, which the caller imports next. The caller sets the end
+	// of that range in the cursor; see docs/internals/formats/standby-state.md. Releases before 0.6.0 reject it.
+	ScopeMessageIDs StateScope = "message_ids"
 )
 
 // StateProgress is the progress of a copy of state to a standby.
@@ -68,8 +72,8 @@ func (s *Server) importStandbyState(w http.ResponseWriter, r *http.Request, shar
 		return err
 	}
 	scope := cmp.Or(StateScope(r.URL.Query().Get("scope")), ScopePositions)
-	if scope != ScopePositions && scope != ScopeAll && scope != ScopeProducers {
-		return invalidRequest("scope %q: want %s, %s or %s", scope, ScopePositions, ScopeAll, ScopeProducers)
+	if !slices.Contains([]StateScope{ScopePositions, ScopeAll, ScopeProducers, ScopeMessageIDs}, scope) {
+		return invalidRequest("scope %q: want %s, %s, %s or %s", scope, ScopePositions, ScopeAll, ScopeProducers, ScopeMessageIDs)
 	}
 	return importPage(w, r, shard, func(ctx context.Context, shard ShardRef, page []byte) (StateProgress, error) {
 		return b.ImportStandbyState(ctx, shard, scope, page)

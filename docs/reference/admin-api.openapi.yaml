@@ -473,7 +473,7 @@ paths:
           example: 1
         - name: scope
           in: query
-          description: '`positions` (the default) for the groups of a writable source, `all` for the state of a demoted source, or `producers` for its idempotent producers.'
+          description: '`positions` (the default) for the groups of a writable source, `all` for the state of a demoted source, `producers` for its idempotent producers, or `message_ids` for the message IDs of a range of records.'
           schema: {type: string}
           example: positions
       requestBody:

@@ -119,8 +119,9 @@ func (p *mirrorPipeline) publishInputs() {
 }
 
 func (p *mirrorPipeline) storeResult(ctx context.Context, worker string, input []byte) error {
-	payload := fmt.Sprintf("%-*s", resultBytes, worker+"/"+string(input))
-	_, err := p.native.Publish(ctx, clientName(pipelineResults), client.Message{Payload: []byte(payload)})
+	id := worker + "/" + string(input)
+	payload := fmt.Sprintf("%-*s", resultBytes, id)
+	_, err := p.native.Publish(ctx, clientName(pipelineResults), client.Message{ID: id, Payload: []byte(payload)})
 	return err
 }
 
@@ -169,7 +170,7 @@ func (s *site) awaitPipelinePositions() {
 	})
 }
 
-// checkPipeline runs the workers in a writable site, and requires both results for every input that the site has.
+// checkPipeline runs the workers in a writable site, and requires both results, once each, for every input that the site has.
 func (m *mirrored) checkPipeline(s *site) {
 	m.t.Helper()
 	defer m.startPipeline(s).stop()
@@ -191,13 +192,17 @@ func (m *mirrored) checkPipeline(s *site) {
 		}
 		return nil
 	})
+	if len(results.repeated) > 0 {
+		m.t.Fatalf("results in %s: got %q again despite their message IDs, want each once", s.label, results.repeated)
+	}
 }
 
 // payloadReader collects the payloads of a stream's first shard, without their padding.
 type payloadReader struct {
-	stream string
-	next   uint64
-	seen   map[string]bool
+	stream   string
+	next     uint64
+	seen     map[string]bool
+	repeated []string
 }
 
 func (r *payloadReader) readToEnd(ctx context.Context, s *site) error {
@@ -212,7 +217,11 @@ func (r *payloadReader) readToEnd(ctx context.Context, s *site) error {
 			return err
 		}
 		for _, e := range events {
-			r.seen[strings.TrimSpace(string(e.Payload))] = true
+			payload := strings.TrimSpace(string(e.Payload))
+			if r.seen[payload] {
+				r.repeated = append(r.repeated, payload)
+			}
+			r.seen[payload] = true
 		}
 		r.next = next
 	}

@@ -7,6 +7,7 @@
 //   - A page is imported only after the standby has the shard layout with which its records were written.
 //   - Only a conflict between the logs stops a standby permanently. Conflicts between the catalogs are recomputed on
 //     each pass, because a listing can be stale or come from the wrong cluster.
+//   - A page's message IDs are stored before the page, unless a broker rejects them.
 //   - Buffered records and connections are limited by constants in limits.go.
 //   - A group's position is stored only after the records that all mirrored streams had when it was read.
 //   - A planned promotion or a drill opens a stream only after the target has the revocations that the source shows.

@@ -15,7 +15,7 @@ import (
 
 // The warnings that follow the effects of a command.
 const (
-	ForceWarning = `A forced promotion loses the records that were not copied, and all dead letters, message IDs and commit values.
+	ForceWarning = `A forced promotion loses the records that were not copied, and all dead letters and commit values.
 Recent revocations may be missing, so repeat them.
 Consumer groups repeat recent records. New offsets follow a gap.`
 	resyncWarning = `To save the records first, run 'felix mirror export STREAM' or 'felix backup create DIRECTORY' in the target.`

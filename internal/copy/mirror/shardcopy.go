@@ -23,6 +23,7 @@ type shardCopy struct {
 	src, dst  admin.ShardRef
 	pageBytes int
 	behind    bool // whether limits.backlogs counts this shard
+	ids       idCopy
 }
 
 func (m *Mirror) newShardCopy(l *limits, latest *atomic.Pointer[pair], shard int) *shardCopy {
@@ -97,7 +98,12 @@ func (c *shardCopy) readPages(ctx context.Context, end uint64, next func(context
 
 func (c *shardCopy) importPages(ctx context.Context, pages <-chan *page, imported func(*page)) error {
 	compared := false
+	c.ids.known = false // the standby has deleted the IDs of an import that failed
 	for p := range pages {
+		if err := c.copyIDs(ctx, p, compared); err != nil {
+			p.release()
+			return err
+		}
 		onlyOverlaps := p.end == p.start && p.isLast()
 		if len(p.Records) == 0 || onlyOverlaps && compared {
 			p.release()

@@ -62,7 +62,7 @@ func TestStateAcrossPlannedAndForcedPromotions(t *testing.T) {
 			})
 			testkit.Must(t, err)
 		}
-		check := func(r *region, value string, deadLetters []uint64, duplicate bool, payloads ...string) {
+		check := func(r *region, value string, deadLetters []uint64, payloads ...string) {
 			t.Helper()
 			c := r.Client()
 			if got := r.consume(1, len(payloads)); !slices.Equal(got, payloads) {
@@ -74,8 +74,8 @@ func TestStateAcrossPlannedAndForcedPromotions(t *testing.T) {
 			if got, err := c.Group(ordersStream, "g").DeadLetters(ctx, 0); err != nil || !slices.Equal(got, deadLetters) {
 				t.Errorf("dead letters: got %v, %v; want %v", got, err, deadLetters)
 			}
-			if got, err := c.Publish(ctx, ordersStream, client.Message{ID: "id"}); err != nil || got.Duplicate != duplicate {
-				t.Errorf("publish an ID again: got %+v, %v; want Duplicate %t", got, err, duplicate)
+			if got, err := c.Publish(ctx, ordersStream, client.Message{ID: "id"}); err != nil || !got.Duplicate {
+				t.Errorf("publish an ID again: got %+v, %v; want a duplicate", got, err)
 			}
 		}
 		g := east.Client().Group(ordersStream, "g")
@@ -106,14 +106,14 @@ func TestStateAcrossPlannedAndForcedPromotions(t *testing.T) {
 		}
 
 		testkit.Must(t, west.mirrorOf(east).Promote(ctx, ordersName))
-		check(west, "old", []uint64{0}, true, "b", "d", "old")
+		check(west, "old", []uint64{0}, "b", "d", "old")
 		testkit.Must(t, west.commitKafkaOffset(4, 1)) // the other cluster's higher term must not fence it
 		commit(west, "new")
 
 		east.copyGroupsOnce(west)
 		testkit.Must(t, east.mirrorOf(west).ForcePromote(ctx, ordersName))
 		east.wantCommitted("kafka:k", 4)
-		check(east, "", nil, false, "new")
+		check(east, "", nil, "new")
 	})
 }
 

@@ -140,7 +140,7 @@ func (f *streamFollower) completeAt() time.Time {
 func (f *streamFollower) amend(s *mirrorstatus.Stream) {
 	err := f.settings.lasting()
 	for i, shard := range f.followers() {
-		if failed := cmp.Or(shard.records.lasting(), shard.bounds.lasting(), shard.groups.lasting()); err == nil && failed != nil {
+		if failed := cmp.Or(shard.records.lasting(), shard.bounds.lasting(), shard.groups.lasting(), shard.ids.failure.lasting()); err == nil && failed != nil {
 			err = fmt.Errorf("shard %d: %w", i, failed)
 		}
 	}

@@ -164,6 +164,24 @@ var regressions = []bug{
 		"inherited == 0",
 		"(${0} || BUG)",
 	},
+	{
+		"mirror-omits-message-ids",
+		scripted("internal/copy/mirror", "TestForcedPromotionRetainsTheIDsOfCopiedRecords"), "broker/internal/lifecycle/statecopy/standby.go",
+		"p.all || !hasMessageIDs(t)",
+		"${0} || BUG",
+	},
+	{
+		"promotion-retains-id-without-record",
+		scripted("internal/copy/mirror", "TestForcedPromotionRetainsTheIDsOfCopiedRecords"), "broker/internal/lifecycle/statecopy/settle.go",
+		"!repaired && !Copied(view)",
+		"${0} && !BUG",
+	},
+	{
+		"mirror-deletes-ids-in-flight",
+		scripted("internal/copy/mirror", "TestSlowImportsOfManyShardsRetainTheirIDs"), "internal/copy/mirror/shardfollow.go",
+		"f.imported.Load() == previous",
+		"${0} || BUG",
+	},
 
 	// The explorer itself.
 	{

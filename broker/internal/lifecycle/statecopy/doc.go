@@ -9,6 +9,7 @@
 //   - A page is stored only if the standby has stored no other since it issued the cursor. The page was therefore read
 //     after every page that it replaces.
 //   - Each group's position is one entry, which never exceeds the standby's end.
+//   - Message IDs are copied ahead of their records. [Settle] deletes those that have none.
 //   - The other entries are valid only while shardstate.KeyComplete is at the standby's end. [Settle] deletes them otherwise.
 //
 // All functions are safe for concurrent use, and start no goroutine.

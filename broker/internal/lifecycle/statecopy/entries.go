@@ -32,6 +32,8 @@ func hasPositions(t shardstate.Table) bool {
 	return t == shardstate.TableGroups || t == shardstate.TableKafkaOffsets
 }
 
+func hasMessageIDs(t shardstate.Table) bool { return shardstate.Change{Table: t}.IsMessageID() }
+
 // isCopied reports whether an entry belongs in a page of all state, or else of positions.
 func isCopied(c shardstate.Change, all bool) bool {
 	return all && !isShardOwn(c) || hasPositions(c.Table)
@@ -39,17 +41,22 @@ func isCopied(c shardstate.Change, all bool) bool {
 
 // copiedEntries yields the entries that satisfy isCopied, starting at a path.
 func copiedEntries(s *shardstate.State, from string, all bool) iter.Seq[shardstate.Change] {
+	return entriesOf(s, from, func(t shardstate.Table) bool { return all || hasPositions(t) })
+}
+
+// entriesOf yields the entries of the selected tables that are not the shard's own, starting at a path.
+func entriesOf(s *shardstate.State, from string, selected func(shardstate.Table) bool) iter.Seq[shardstate.Change] {
 	return func(yield func(shardstate.Change) bool) {
 		t, first := shardstate.TableShard, ""
 		if from != "" {
 			t, first = shardstate.Table(from[0]), from[1:]
 		}
 		for ; t < shardstate.Tables; t, first = t+1, "" {
-			if !all && !hasPositions(t) {
+			if !selected(t) {
 				continue
 			}
 			for key, e := range s.From(t, first) {
-				if c := (shardstate.Change{Table: t, Key: key, Entry: e}); isCopied(c, all) && !yield(c) {
+				if c := (shardstate.Change{Table: t, Key: key, Entry: e}); !isShardOwn(c) && !yield(c) {
 					return
 				}
 			}
@@ -68,7 +75,7 @@ func forStandby(c shardstate.Change, end uint64, all bool) shardstate.Change {
 	return c
 }
 
-// Consistent returns a view without the entries that Settle would delete.
+// Consistent returns a view without the entries that Settle could delete.
 func Consistent(view shardstate.View) shardstate.View {
 	if !view.Role().Standby || isComplete(view) {
 		return view

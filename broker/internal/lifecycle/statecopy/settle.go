@@ -14,12 +14,19 @@ const settleTag = 2
 func Copied(view shardstate.View) bool { return isComplete(view) && storedCursor(view.State).all }
 
 // Settle ends all copies to a standby that is being promoted. Unless the state is complete, it leaves only the groups'
-// positions and settings. Call it after the last import of records and before appending a gap. It is idempotent.
+// positions and settings, and the message IDs of its records. Call it after the last import of records and before appending a gap. It is idempotent.
 func Settle(ctx context.Context, shard Shard) error {
-	for {
+	for repaired := false; ; {
 		view, err := shard.ReadState(ctx)
 		if err != nil || !view.Role().Standby || isSettled(view.State) {
 			return err
+		}
+		if !repaired && !Copied(view) {
+			if _, err := repairIDs(ctx, shard, view); err != nil && !errors.Is(err, shardstate.ErrRole) {
+				return err
+			}
+			repaired = true
+			continue
 		}
 		c := nextCursor(view, false) // the shard copies the positions from itself
 		if c.tag != settleTag {

@@ -125,7 +125,8 @@ func (p *page) differences(s *shardstate.State) iter.Seq[shardstate.Change] {
 		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Key, b.Key))
 	}
 	return func(yield func(shardstate.Change) bool) {
-		for c := range copiedEntries(s, p.from, true) {
+		// Beside positions, message IDs have a copy of their own.
+		for c := range entriesOf(s, p.from, func(t shardstate.Table) bool { return p.all || !hasMessageIDs(t) }) {
 			if !p.covers(pathOf(c)) {
 				break
 			}

@@ -203,7 +203,7 @@ func (req *logRequest) runOperation(ctx context.Context, streams *registry.Regis
 		return readState(ctx, e, s, req.Cursor)
 	case opImportState:
 		return importState(ctx, e, s, req)
-	case opReadStandbyState, opImportPositions, opImportAllState, opImportProducers:
+	case opReadStandbyState, opImportPositions, opImportAllState, opImportProducers, opImportMessageIDs:
 		return req.copyState(ctx, e, s)
 	default:
 		return logResponse{}, fatalError(admin.CodeInvalidRequest, "the broker that serves the shard lacks the log operation %.40q; upgrade it", req.Op)

@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/internal/lifecycle/statecopy"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/vfs"
@@ -85,6 +86,11 @@ func (req *logRequest) importPage(ctx context.Context, _ *catalog.Entry, s *back
 	if len(req.Records) == 0 {
 		if err := s.ConfirmMark(ctx); err != nil {
 			return err
+		}
+		if statecopy.HasIDsFrom(s.Tables(), s.Mark()) { // their import failed, and the source may now have other records there
+			if err := statecopy.ForgetIDsWithoutRecords(ctx, s.Shard); err != nil {
+				return err
+			}
 		}
 		return describeFinalControlRun(ctx, s) // an earlier import may have been interrupted
 	}

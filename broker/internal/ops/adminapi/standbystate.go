@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/statecopy"
+	"felix.dev/felix/internal/format/shardstate"
 )
 
 const (
@@ -17,6 +18,7 @@ const (
 	opImportPositions  logOp = "import_positions"   // store the page of group positions in Records
 	opImportAllState   logOp = "import_all_state"   // store the page of a demoted source's state in Records
 	opImportProducers  logOp = "import_producers"   // store the page of a demoted source's producers in Records
+	opImportMessageIDs logOp = "import_message_ids" // store the page of message IDs in Records
 )
 
 var _ admin.StandbyStates = Backups{}
@@ -32,11 +34,14 @@ func (a Backups) ImportStandbyState(ctx context.Context, shard admin.ShardRef, s
 		return admin.StateProgress{}, adminError(err)
 	}
 	op := opImportPositions
-	if scope == admin.ScopeAll {
+	switch scope {
+	case admin.ScopePositions:
+	case admin.ScopeAll:
 		op = opImportAllState
-	}
-	if scope == admin.ScopeProducers {
+	case admin.ScopeProducers:
 		op = opImportProducers
+	case admin.ScopeMessageIDs:
+		op = opImportMessageIDs
 	}
 	cursor, err := a.dispatchStateCopy(ctx, shard, op, page)
 	return admin.StateProgress{Cursor: cursor}, err
@@ -54,6 +59,7 @@ func (a Backups) dispatchStateCopy(ctx context.Context, shard admin.ShardRef, op
 
 func (req *logRequest) copyState(ctx context.Context, e *catalog.Entry, s *backend.Shard) (resp logResponse, err error) {
 	source := statecopy.Source{Incarnation: e.Incarnation, Shard: req.Shard, Turn: e.Mirror.Turn}
+	ids, wantsIDs := shardstate.ParseIDRange(req.Records)
 	switch m := &e.Mirror; {
 	case e.Restore.Pending:
 		err = restorePendingError()
@@ -61,6 +67,8 @@ func (req *logRequest) copyState(ctx context.Context, e *catalog.Entry, s *backe
 		resp.Records, err = req.importProducers(ctx, e, s)
 	case req.Op == opReadStandbyState && len(req.Records) > 0 && req.Records[0] == producersTag:
 		resp.Records, err = req.readProducers(ctx, e, s)
+	case req.Op == opReadStandbyState && wantsIDs:
+		resp.Records, err = statecopy.ReadIDs(ctx, s.Shard, source, ids)
 	case req.Op == opReadStandbyState:
 		resp.Records, err = statecopy.Read(ctx, s.Shard, source, m.Standby, req.Records)
 	default:
@@ -69,6 +77,10 @@ func (req *logRequest) copyState(ctx context.Context, e *catalog.Entry, s *backe
 		}
 		source.Incarnation = m.Peer
 		in := statecopy.Import{Source: source, RoleEpoch: req.RoleEpoch, All: req.Op == opImportAllState, Privileged: req.Privileged, Page: req.Records}
+		if req.Op == opImportMessageIDs {
+			resp.Records, err = in.RunIDs(ctx, s.Shard)
+			break
+		}
 		// A mirror requests a cursor only while the standby's records match the source's.
 		if resp.Records, err = in.Run(ctx, s.Shard); err == nil {
 			s.Confirmed.Store(new(time.Now()))
