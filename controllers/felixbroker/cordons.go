@@ -13,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/log"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -41,7 +40,8 @@ type nodeList struct {
 
 // volumeBinding describes how a PersistentVolume is tied to nodes.
 type volumeBinding struct {
-	selector    *corev1.NodeSelector // nil if a new node could attach the volume
+	nodeBound   bool                 // the volume is not known to outlive its node
+	selector    *corev1.NodeSelector // identifies the volume's node; nil if nothing does
 	created     time.Time
 	forbiddenAt time.Time // when reading the volume was forbidden, or zero
 }
@@ -54,31 +54,29 @@ func (r *Reconciler) observeCordons(ctx context.Context, b *v1alpha1.FelixBroker
 	}
 	state := r.pollStateOf(b)
 	bindings := map[string]volumeBinding{}
-	forbidden := false
 	for i := range o.Claims {
 		c := &o.Claims[i]
 		binding, err := r.bindingOf(ctx, c.Volume, state.volumeBindings)
 		if err != nil {
 			logIncomplete(ctx, err)
-		} else {
+		} else if !c.Capacity.IsZero() { // the volume that an unbound PVC names may not exist yet
 			bindings[c.Volume] = binding
 		}
-		c.NodeBound = err != nil || binding.selector != nil
-		forbidden = forbidden || !binding.forbiddenAt.IsZero()
+		c.NodeBound = err != nil || binding.nodeBound
 	}
 	state.volumeBindings = bindings
-	if slices.ContainsFunc(o.Claims, func(c plan.Claim) bool { return c.NodeBound }) {
-		if b.Generation != b.Status.ObservedGeneration { // the user may have uncordoned a node for this change
-			r.expireNodes()
-		}
-		list := r.recentNodes(ctx)
-		forbidden = list.forbidden // one volume that is known to be bound guards all pods
-		for i := range o.Claims {
-			locateClaim(&o.Claims[i], bindings[o.Claims[i].Volume], o.Pods, list.nodes)
-		}
-		o.SpareNode = s.set != nil && slices.ContainsFunc(list.nodes, func(n corev1.Node) bool { return isSpare(ctx, &n, s) })
+	if !slices.ContainsFunc(o.Claims, func(c plan.Claim) bool { return c.NodeBound }) {
+		return
 	}
-	if forbidden {
+	if b.Generation != b.Status.ObservedGeneration { // the user may have uncordoned a node for this change
+		r.expireNodes()
+	}
+	list := r.recentNodes(ctx)
+	for i := range o.Claims {
+		locateClaim(&o.Claims[i], bindings[o.Claims[i].Volume], o.Pods, list.nodes)
+	}
+	o.SpareNode = s.set != nil && slices.ContainsFunc(list.nodes, func(n corev1.Node) bool { return isSpare(ctx, &n, s) })
+	if list.forbidden {
 		r.assumeBindings(b, o)
 	}
 }
@@ -118,12 +116,13 @@ func (r *Reconciler) bindingOf(ctx context.Context, name string, known map[strin
 	var volume corev1.PersistentVolume
 	switch err := r.cfg.Live.Get(ctx, types.NamespacedName{Name: name}, &volume); {
 	case apierrors.IsForbidden(err):
-		return volumeBinding{forbiddenAt: r.cfg.Clock.Now()}, nil
-	case client.IgnoreNotFound(err) != nil:
+		return volumeBinding{nodeBound: true, forbiddenAt: r.cfg.Clock.Now()}, nil
+	case apierrors.IsNotFound(err):
+		return volumeBinding{}, nil
+	case err != nil:
 		return volumeBinding{}, fmt.Errorf("read PersistentVolume %s: %w", name, err)
 	}
-	_, selector := hostAffinity(&volume)
-	return volumeBinding{selector: selector, created: volume.CreationTimestamp.Time}, nil
+	return volumeBinding{nodeBound: !isAttachable(&volume), selector: hostSelector(&volume), created: volume.CreationTimestamp.Time}, nil
 }
 
 // recentNodes returns the shared node list, and refreshes it if it has expired. After an error, it keeps the old nodes.
@@ -174,11 +173,7 @@ func locateClaim(c *plan.Claim, binding volumeBinding, pods []plan.Pod, nodes []
 	}
 	i := slices.IndexFunc(nodes, func(n corev1.Node) bool { return n.Name == host })
 	if host == "" && binding.selector != nil {
-		matcher := nodeaffinity.NewLazyErrorNodeSelector(binding.selector)
-		i = slices.IndexFunc(nodes, func(n corev1.Node) bool {
-			matches, err := matcher.Match(&n)
-			return matches && err == nil
-		})
+		i = volumeNode(binding.selector, nodes)
 	}
 	if i < 0 {
 		return
@@ -187,6 +182,23 @@ func locateClaim(c *plan.Claim, binding volumeBinding, pods []plan.Pod, nodes []
 		c.Cordoned = nodes[i].Name
 	}
 	c.NodeRecreated = binding.selector != nil && nodes[i].CreationTimestamp.After(binding.created)
+}
+
+// volumeNode returns the index of a node that selector matches, or -1. A custom label can match several nodes, and the
+// pod can then start on any that is not cordoned.
+func volumeNode(selector *corev1.NodeSelector, nodes []corev1.Node) int {
+	matcher := nodeaffinity.NewLazyErrorNodeSelector(selector)
+	found := -1
+	for i := range nodes {
+		if matches, err := matcher.Match(&nodes[i]); !matches || err != nil {
+			continue
+		}
+		if !isCordoned(&nodes[i]) {
+			return i
+		}
+		found = i
+	}
+	return found
 }
 
 func isCordoned(n *corev1.Node) bool {

@@ -67,11 +67,13 @@ func TestSingleBrokerOnCordonedNode(t *testing.T) {
 	}{
 		"local volume":            {key: host, guarded: true, reported: true},
 		"driver's own key":        {key: "topology.topolvm.io/node", guarded: true, reported: true},
+		"key without a prefix":    {key: "hostname", guarded: true, reported: true},
+		"custom label":            {key: "example.com/disk", guarded: true, reported: true},
 		"zonal volume":            {key: corev1.LabelTopologyZone},
 		"Keep":                    {key: host, policy: v1alpha1.CordonKeep},
 		"nodes forbidden":         {key: host, reader: brokenReader{nodes: forbidden}},
-		"volumes forbidden":       {key: host, reader: brokenReader{volumes: forbidden}},
-		"forbidden with Evacuate": {key: host, policy: v1alpha1.CordonEvacuate, reader: brokenReader{volumes: forbidden}, guarded: true},
+		"volumes forbidden":       {key: host, reader: brokenReader{volumes: forbidden}, guarded: true},
+		"forbidden with Evacuate": {key: host, policy: v1alpha1.CordonEvacuate, reader: brokenReader{nodes: forbidden, volumes: forbidden}, guarded: true},
 		"reads fail":              {key: host, reader: brokenReader{nodes: unavailable, volumes: unavailable}, guarded: true},
 	} {
 		b, volume := singleBrokerFixture(t), retainedVolume()

@@ -11,7 +11,6 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
@@ -154,46 +153,18 @@ func (r *Reconciler) lostReason(ctx context.Context, s *snapshot, c *corev1.Pers
 	case err != nil:
 		return "", err
 	}
-	hosts, selector := hostAffinity(&volume)
-	if len(hosts) == 0 {
+	selector := hostSelector(&volume)
+	// Another label may return, on the same node or on one that can attach the volume. Only an evacuated volume is not
+	// worth that wait.
+	if selector == nil || !namesOnlyHosts(selector) && !plan.ClaimOf(c).Drained {
 		return "", nil
 	}
+	hosts := selectedHosts(selector)
 	exists, err := r.hasNode(ctx, hosts, selector)
 	if err != nil || exists {
 		return "", err
 	}
 	return "the volume is on node " + strings.Join(hosts, " or ") + ", which no longer exists", nil
-}
-
-// hostAffinity returns the hosts to which a volume is tied, and the part of the volume's node affinity that names them.
-// It returns no hosts if a new node could attach the volume. A zonal disk, for example, survives the loss of all nodes
-// in its zone.
-func hostAffinity(volume *corev1.PersistentVolume) (hosts []string, selector *corev1.NodeSelector) {
-	affinity := volume.Spec.NodeAffinity
-	if affinity == nil || affinity.Required == nil {
-		return nil, nil
-	}
-	unrelated := func(e corev1.NodeSelectorRequirement) bool {
-		return e.Operator != corev1.NodeSelectorOpIn || !namesHost(e.Key)
-	}
-	selector = affinity.Required.DeepCopy()
-	for i := range selector.NodeSelectorTerms {
-		t := &selector.NodeSelectorTerms[i]
-		t.MatchExpressions, t.MatchFields = slices.DeleteFunc(t.MatchExpressions, unrelated), slices.DeleteFunc(t.MatchFields, unrelated)
-		named := slices.Concat(t.MatchExpressions, t.MatchFields)
-		if len(named) == 0 {
-			return nil, nil
-		}
-		hosts = append(hosts, named[0].Values...)
-	}
-	return hosts, selector
-}
-
-// namesHost reports whether a node selector key identifies one node. Drivers of local volumes define their own keys,
-// such as topology.topolvm.io/node and openebs.io/nodename.
-func namesHost(key string) bool {
-	_, name, _ := strings.Cut(key, "/")
-	return key == metav1.ObjectNameField || slices.Contains([]string{"hostname", "node", "nodename", "nodeid"}, name)
 }
 
 // hasNode reports whether any node matches selector or has one of the names in hosts. It returns true if the nodes

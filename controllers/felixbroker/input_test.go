@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/plan"
 )
 
 type brokerObject = v1alpha1.FelixBroker
@@ -45,6 +46,7 @@ func TestLostClaims(t *testing.T) {
 		objects []client.Object
 		pod     corev1.PodStatus
 		phase   corev1.PersistentVolumeClaimPhase
+		drained bool
 		lost    bool
 	}{
 		{name: "its machine is gone", objects: []client.Object{node, localVolume("n2")}, pod: unplaced, lost: true},
@@ -53,6 +55,11 @@ func TestLostClaims(t *testing.T) {
 		{name: "both of its nodes are deleted", objects: []client.Object{node, either}, pod: unplaced, lost: true},
 		{name: "the node selected by name is deleted", objects: []client.Object{node, named}, pod: unplaced, lost: true},
 		{name: "its zone has no nodes", objects: []client.Object{node, zonal}, pod: unplaced},
+		{name: "no node has its custom label", objects: []client.Object{node, volumeWith("example.com/disk")}, pod: unplaced},
+		{name: "no node has its custom label after an evacuation", objects: []client.Object{node, volumeWith("example.com/disk")}, pod: unplaced, drained: true, lost: true},
+		{name: "no node has its label hostname", objects: []client.Object{volumeWith("hostname")}, pod: unplaced, lost: true},
+		{name: "a custom zone has no nodes", objects: []client.Object{node, volumeWith("example.com/zone")}, pod: unplaced, drained: true},
+		{name: "its node lost another label", objects: []client.Object{node, volumeWith("example.com/disk", corev1.LabelHostname)}, pod: unplaced, drained: true},
 		{name: "the volume is gone", objects: []client.Object{node}, pod: unplaced, lost: true},
 		{name: "the pod has a machine", objects: []client.Object{node, localVolume("n2")}, pod: corev1.PodStatus{Phase: corev1.PodRunning}},
 		{name: "Kubernetes says so", phase: corev1.ClaimLost, lost: true},
@@ -64,6 +71,9 @@ func TestLostClaims(t *testing.T) {
 			claim := &corev1.PersistentVolumeClaim{
 				ObjectMeta: metav1.ObjectMeta{Name: "data-fx-0"}, Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "pv"},
 				Status: corev1.PersistentVolumeClaimStatus{Phase: tt.phase},
+			}
+			if tt.drained {
+				claim.Annotations = map[string]string{plan.AnnotationDrained: "true"}
 			}
 			got, err := b.r.lostReason(t.Context(), s, claim)
 			if err != nil || (got != "") != tt.lost {

@@ -109,7 +109,7 @@ type Claim struct {
 	Drained bool
 	// Replace reports that the PVC has v1alpha1.AnnotationReplace.
 	Replace bool
-	// NodeBound reports that the volume is lost if its node is removed.
+	// NodeBound reports that the volume may be lost if its node is removed.
 	NodeBound bool
 	// NodeRecreated reports that the Node object of a node-bound volume is newer than the volume. It may be another host.
 	NodeRecreated bool

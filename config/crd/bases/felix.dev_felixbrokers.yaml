@@ -2459,8 +2459,8 @@ spec:
                     description: |-
                       Policy for node drains if volumes are bound to their nodes and some data has only one copy. Evacuate moves a
                       broker's sole copies off a cordoned node before its pod may be evicted. Keep leaves the data there, which suits reboots
-                      but loses the data if the node is removed. Defaults to Evacuate, or to Keep if the operator cannot read nodes and
-                      PersistentVolumes. Can be changed without a restart.
+                      but loses the data if the node is removed. Defaults to Evacuate, or to Keep if the operator cannot list
+                      nodes. Can be changed without a restart.
                     enum:
                     - Evacuate
                     - Keep

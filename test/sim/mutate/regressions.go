@@ -31,6 +31,14 @@ var regressions = []bug{
 		"${0} && !BUG",
 	},
 
+	// Node drains.
+	{
+		"unknown-affinity-counts-as-zonal",
+		scripted("controllers/felixbroker", "TestVolumeIsNodeBoundUnlessKnownToBeAttachable"), "controllers/felixbroker/affinity.go",
+		"!isSharedKey(e.Key)",
+		"${0} && (!BUG || e.Key == corev1.LabelHostname)",
+	},
+
 	// Replication and compaction.
 	{
 		"compaction-ignores-groups",

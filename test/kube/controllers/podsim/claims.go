@@ -90,7 +90,7 @@ func volumeFor(claim *corev1.PersistentVolumeClaim, host string) *corev1.Persist
 			// Dynamically provisioned volumes use Delete, whereas the API default is Retain.
 			PersistentVolumeReclaimPolicy: corev1.PersistentVolumeReclaimDelete,
 			PersistentVolumeSource: corev1.PersistentVolumeSource{
-				HostPath: &corev1.HostPathVolumeSource{Path: "/nowhere"},
+				CSI: &corev1.CSIPersistentVolumeSource{Driver: "podsim.felix.dev", VolumeHandle: volumeName(claim)},
 			},
 		},
 	}
