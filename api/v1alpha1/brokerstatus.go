@@ -115,7 +115,7 @@ type FelixBrokerStatus struct {
 
 	// Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
 	// AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported, HistoryConsistent,
-	// OIDCRulesRestricted, QuorumSpread, MirrorHealthy (with spec.mirror), Reconciling and Stalled.
+	// OIDCRulesRestricted, QuorumSpread, DrainSafe, MirrorHealthy (with spec.mirror), Reconciling and Stalled.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -214,11 +214,29 @@ type BrokerStatus struct {
 	// +kubebuilder:validation:MaxLength=1024
 	VolumeLost string `json:"volumeLost,omitempty"`
 
+	// Set if the broker's volume is bound to its node and may store the only copy of some data. Protected means that
+	// the pod's eviction waits until that data has moved. Unprotected means that nothing delays a node drain, for the
+	// reason in the DrainSafe condition. Kept means that spec.storage.whenCordoned is Keep, so the data stays on the node.
+	// +optional
+	SoleCopies SoleCopiesState `json:"soleCopies,omitempty"`
+
 	// StatefulSet revision of the broker's pod.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	Revision string `json:"revision,omitempty"`
 }
+
+// SoleCopiesState describes how a node drain treats the data that has its only copy on a broker's node.
+//
+// +kubebuilder:validation:Enum=Protected;Unprotected;Kept
+type SoleCopiesState string
+
+// States of a broker's sole copies.
+const (
+	SoleCopiesProtected   SoleCopiesState = "Protected"
+	SoleCopiesUnprotected SoleCopiesState = "Unprotected"
+	SoleCopiesKept        SoleCopiesState = "Kept"
+)
 
 // BrokerRole is a broker's role in the metadata Raft group.
 //

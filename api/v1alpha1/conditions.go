@@ -6,7 +6,7 @@ const (
 	// FelixStream that accepts publishes and subscriptions.
 	ConditionReady = "Ready"
 	// ConditionHealthy is True when all brokers are Active and can serve their shards, no group is under-replicated
-	// and no PersistentVolumeClaim is terminating.
+	// and no PersistentVolumeClaim is terminating. It is False if sole copies need a PodDisruptionBudget that is rejected.
 	ConditionHealthy = "Healthy"
 	// ConditionQuorumHealthy is True when the cluster can lose another voter without losing quorum.
 	ConditionQuorumHealthy = "QuorumHealthy"
@@ -35,6 +35,9 @@ const (
 	ConditionSupported = "Supported"
 	// ConditionQuorumSpread is False when the loss of one node or zone would cost a Raft group its quorum.
 	ConditionQuorumSpread = "QuorumSpread"
+	// ConditionDrainSafe is False when nothing keeps a node drain from destroying the only copy of some data, or when the
+	// PodDisruptionBudget cannot be applied.
+	ConditionDrainSafe = "DrainSafe"
 	// ConditionMirrorHealthy is True when every standby stream follows its source. It is set only with spec.mirror.
 	ConditionMirrorHealthy = "MirrorHealthy"
 )
@@ -73,7 +76,7 @@ func BrokerConditions() []string {
 		ConditionReady, ConditionHealthy, ConditionQuorumHealthy, ConditionProgressing, ConditionScaleSafe,
 		ConditionStorageReady, ConditionCertificatesValid, ConditionAutoscalingActive, ConditionUDPBuffersSufficient,
 		ConditionPaused, ConditionPodTemplateAccepted, ConditionSupported, ConditionHistoryConsistent, ConditionOIDCRulesRestricted,
-		ConditionQuorumSpread, ConditionMirrorHealthy, ConditionReconciling, ConditionStalled,
+		ConditionQuorumSpread, ConditionDrainSafe, ConditionMirrorHealthy, ConditionReconciling, ConditionStalled,
 	}
 }
 
@@ -192,6 +195,15 @@ const (
 	ReasonMajorityInZone = "MajorityInZone"
 )
 
+// Reasons for the DrainSafe condition.
+const (
+	ReasonSoleCopies       = "SoleCopies"       // evictions wait until the sole copies have left a cordoned node
+	ReasonBudgetNotApplied = "BudgetNotApplied" // the desired PodDisruptionBudget is not in effect; also a reason for Healthy
+	ReasonDrainsUnguarded  = "DrainsUnguarded"  // the operator cannot observe cordons
+	ReasonKeepPolicy       = "KeepPolicy"       // spec.storage.whenCordoned is Keep
+	ReasonPodNotReady      = "PodNotReady"      // a broker with sole copies has no ready pod
+)
+
 // Reasons for the MirrorHealthy condition.
 const (
 	ReasonMirrorStarting    = "MirrorStarting"
@@ -252,6 +264,7 @@ func Reasons() []string {
 		ReasonRotatingCA, ReasonExpiringSoon, ReasonExpired, ReasonIssuerNotReady, ReasonSecretMissing,
 		ReasonOff, ReasonMetricsMissing, ReasonAtLimit, ReasonCooldown, ReasonHeld, ReasonScalingIneffective, ReasonInsufficientSpace,
 		ReasonDiverged, ReasonQuarantined, ReasonBroadRule, ReasonMajorityOnNode, ReasonMajorityInZone,
+		ReasonSoleCopies, ReasonBudgetNotApplied, ReasonDrainsUnguarded, ReasonKeepPolicy, ReasonPodNotReady,
 		ReasonKernelLimit, ReasonReconciling, ReasonRefused,
 		ReasonBrokerNotFound, ReasonBrokerNotReady, ReasonAlreadyExists, ReasonNotCreated, ReasonApplied, ReasonApplying,
 		ReasonDrifted, ReasonNoLeader, ReasonPlaced, ReasonMoving, ReasonSecretNotFound, ReasonSecretInvalid, ReasonNeedsStorage,

@@ -69,7 +69,11 @@ func (r *Reconciler) applyAll(ctx context.Context, b *v1alpha1.FelixBroker, obje
 // apply creates or updates an object, and sends no request if the object is up to date. It reports whether the object is
 // new or has a new generation.
 func (r *Reconciler) apply(ctx context.Context, b *v1alpha1.FelixBroker, wanted client.Object) (bool, error) {
-	return r.applyObject(ctx, b, wanted, true)
+	changed, err := r.applyObject(ctx, b, wanted, true)
+	if _, isBudget := wanted.(*policyv1.PodDisruptionBudget); isBudget && err != nil {
+		return false, budgetError{err}
+	}
+	return changed, err
 }
 
 // applyObject implements apply. If the create parameter is false, a missing object is an error.

@@ -24,8 +24,6 @@ const (
 	nodeListCost = 100 * time.Millisecond
 	// forbiddenRetry is the time after which a read that the operator had no permission for is tried again.
 	forbiddenRetry = time.Minute
-
-	eventDrainsUnguarded = "DrainsUnguarded" // the operator cannot tell whether a node drain endangers data
 )
 
 // removalTaints are the taints that node autoscalers set instead of a cordon.
@@ -76,9 +74,7 @@ func (r *Reconciler) observeCordons(ctx context.Context, b *v1alpha1.FelixBroker
 		locateClaim(&o.Claims[i], bindings[o.Claims[i].Volume], o.Pods, list.nodes)
 	}
 	o.SpareNode = s.set != nil && slices.ContainsFunc(list.nodes, func(n corev1.Node) bool { return isSpare(ctx, &n, s) })
-	if list.forbidden {
-		r.assumeBindings(b, o)
-	}
+	o.NodesForbidden = list.forbidden
 }
 
 // markCordonedPods sets Pod.Cordoned while a scale-up lacks pods, so that the plan can make way for a node drain. If the
@@ -91,20 +87,6 @@ func (r *Reconciler) markCordonedPods(ctx context.Context, b *v1alpha1.FelixBrok
 	for i := range o.Pods {
 		p := &o.Pods[i]
 		p.Cordoned = slices.ContainsFunc(nodes, func(n corev1.Node) bool { return n.Name == p.Host && isCordoned(&n) })
-	}
-}
-
-// assumeBindings handles an operator that cannot observe cordons. Guarding the nodes then blocks every drain until the
-// volume is replaced, so the spec has to ask for it.
-func (r *Reconciler) assumeBindings(b *v1alpha1.FelixBroker, o *plan.Observed) {
-	policy := b.Spec.Storage.WhenCordoned
-	for i := range o.Claims {
-		o.Claims[i].NodeBound = policy == v1alpha1.CordonEvacuate
-	}
-	if state := r.pollStateOf(b); policy == "" && !state.warnedUnguarded {
-		state.warnedUnguarded = true
-		r.recordEvent(b, corev1.EventTypeWarning, eventDrainsUnguarded,
-			"data on local volumes does not move before a node drain; allow the operator to list nodes and get PersistentVolumes, or set spec.storage.whenCordoned")
 	}
 }
 

@@ -168,7 +168,7 @@ var benignReasons = map[string]bool{
 	v1alpha1.ReasonNotReplicated: true, v1alpha1.ReasonDraining: true, v1alpha1.ReasonResizing: true, v1alpha1.ReasonRotatingCA: true,
 	v1alpha1.ReasonClaimPending: true, v1alpha1.ReasonMemoryOnly: true, v1alpha1.ReasonCooldown: true, v1alpha1.ReasonHeld: true,
 	v1alpha1.ReasonPaused: true, v1alpha1.ReasonRebalancing: true, v1alpha1.ReasonMirrorStarting: true, v1alpha1.ReasonPromoting: true,
-	v1alpha1.ReasonDrill: true,
+	v1alpha1.ReasonDrill: true, v1alpha1.ReasonKeepPolicy: true, v1alpha1.ReasonPodNotReady: true,
 }
 
 func (r *Reconciler) recordCertificateEvents(b *v1alpha1.FelixBroker, events []pki.Event) {

@@ -24,8 +24,6 @@ type pollState struct {
 	nodeAddresses []string
 	// volumeBindings caches the node affinity of the brokers' PersistentVolumes by name.
 	volumeBindings map[string]volumeBinding
-	// warnedUnguarded reports that eventDrainsUnguarded was recorded.
-	warnedUnguarded bool
 	// jobPodVersions records the resource versions of the Job pods when the Jobs were last read.
 	jobPodVersions string
 	// mirrorExpiry caches when the certificate for the mirror's source expires.

@@ -123,6 +123,7 @@ func (r *Reconciler) reconcilePaused(ctx context.Context, b *v1alpha1.FelixBroke
 	}
 	err = r.decide(ctx, b, o, s)
 	o.plan.Actions = nil
+	o.reachedBudget = err == nil
 	if err != nil { // Without a plan, leave the disruption budget unchanged.
 		o.addError(err)
 	} else if budget := desired.DisruptionBudget(b, planFacts(&o.plan)); budget != nil {
@@ -179,6 +180,7 @@ func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroke
 	o.addError(err)
 	objects, set, err := r.desiredObjects(b, o, s)
 	o.addError(err)
+	o.reachedBudget = err == nil
 	setChanged, err := r.applyAll(ctx, b, objects)
 	o.addError(err)
 	if setChanged {

@@ -24,7 +24,7 @@ func (r *Reconciler) runRestore(ctx context.Context, b *v1alpha1.FelixBroker, jo
 	case job == nil:
 		// Start the restore Job only when the cluster is healthy. Shards are assigned to brokers as they are restored,
 		// so all brokers must have joined.
-		if b.Restoring() && !jobs.RestoredEarlier && meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionHealthy) {
+		if b.Restoring() && !jobs.RestoredEarlier && brokersHealthy(b) {
 			_, err := r.apply(ctx, b, desired.RestoreJob(b))
 			return err
 		}
@@ -87,4 +87,10 @@ func (r *Reconciler) recordRestoreBeforeDeletion(ctx context.Context, b *v1alpha
 	completed := b.DeepCopy()
 	completed.Status.Restore = &v1alpha1.OperationStatus{Phase: v1alpha1.OperationCompleted}
 	return r.recordRestore(ctx, completed)
+}
+
+// brokersHealthy reports whether the Healthy condition is True, or False only because the budget is rejected.
+func brokersHealthy(b *v1alpha1.FelixBroker) bool {
+	c := meta.FindStatusCondition(b.Status.Conditions, v1alpha1.ConditionHealthy)
+	return c != nil && (c.Status == metav1.ConditionTrue || c.Reason == v1alpha1.ReasonBudgetNotApplied)
 }

@@ -38,6 +38,7 @@ type outcome struct {
 	jobs             *status.Jobs
 	mirror           status.Mirror
 	podCreateFailure string
+	reachedBudget    bool          // the reconcile has tried to apply the PodDisruptionBudget, or needs none
 	cluster          fleet.Cluster // admin API client; nil while paused, or if there is no pod or client certificate
 	failures         []error
 }
@@ -53,7 +54,7 @@ func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Obs
 	s := status.Observation{
 		Now: now, StatefulSet: o.input.StatefulSet, Pods: o.input.Pods, Claims: o.input.Claims, Cluster: o.input.Cluster, Foreign: o.foreignClusterID,
 		Waits: o.plan.Waits, Problems: o.problems, Services: o.services, NodeAddresses: o.nodeAddresses, Jobs: o.jobs,
-		RefusedPods: o.podCreateFailure, Mirror: o.mirror,
+		RefusedPods: o.podCreateFailure, Mirror: o.mirror, Drains: o.drains(),
 	}
 	if o.input.Name != "" {
 		s.Target, s.Scaling = new(o.target), o.scaling

@@ -28,6 +28,10 @@ type Plan struct {
 	// Pinned reports that an eviction could destroy data, because a PVC is terminating or a sole copy is bound to a
 	// node. Even a single broker then needs a PodDisruptionBudget.
 	Pinned bool
+	// SoleCopies lists the pods whose node-bound volumes may store the only copy of some data. GuardsNodes reports that
+	// those pods may be evicted only after an evacuation.
+	SoleCopies  []string
+	GuardsNodes bool
 	// Drained lists the pods of drained or dispensable brokers, which may be evicted although InSync is false.
 	Drained []string
 	// Memory must be passed back in the next Observed.

@@ -176,3 +176,25 @@ func TestRecreatedNodeLosesOnlyAnEvacuatedVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestPodsWithSoleCopiesAreNamed(t *testing.T) {
+	s := onLocalVolumes(t, 3)
+	s.w.useLocalVolumes(0)
+	s.w.claims[1].shards = 1
+	for name, c := range map[string]struct {
+		change func(*Observed)
+		want   []string
+	}{
+		"one Durable shard": {nil, []string{"felix-1"}},
+		"a shard in transit": {func(o *Observed) {
+			o.Cluster.Moves = []admin.ClusterMove{{From: "felix-1", To: "felix-2"}}
+		}, []string{"felix-1", "felix-2"}},
+		"an unproven evacuation": {func(o *Observed) { brokerOf(o, "felix-0").Cordoned = true }, []string{"felix-0", "felix-1"}},
+		"a zonal disk":           {func(o *Observed) { o.Claims[1].NodeBound = false }, nil},
+		"no status":              {func(o *Observed) { o.Cluster = nil }, []string{"felix-0", "felix-1", "felix-2"}},
+	} {
+		if got := Next(observed(s, c.change), s.want).SoleCopies; !slices.Equal(got, c.want) {
+			t.Errorf("pods with sole copies, with %s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -27,6 +27,8 @@ type Observed struct {
 	MissingClass string
 	// SpareNode reports that a node without a broker could run one. It is set only if a volume is node-bound.
 	SpareNode bool
+	// NodesForbidden reports that the operator may not list nodes. It is set only if a volume is node-bound.
+	NodesForbidden bool
 	// CannotCordon reports that the admin client, which a custom Dialer may supply, cannot cordon brokers.
 	CannotCordon bool
 	// Cluster is the status that the brokers report, or nil if no broker is reachable.

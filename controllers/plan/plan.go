@@ -39,6 +39,7 @@ func Next(o Observed, d Desired) Plan {
 		v.allowEvictions(&p)
 	}
 	p.Pinned = p.Pinned || len(v.endangeredClaims()) > 0
+	p.SoleCopies, p.GuardsNodes = v.podsWithSoleCopies(), p.Pinned && v.guardsNodes
 	v.reportVolumes(&p)
 	p.Look = requeueDelay(p)
 	p.Memory = v.nextMemory(p)

@@ -67,6 +67,7 @@ func brokerConditions(b *v1alpha1.FelixBroker, o *Observation, members []member)
 		v1alpha1.ConditionHistoryConsistent:    historyCondition(b, o),
 		v1alpha1.ConditionOIDCRulesRestricted:  oidcRulesCondition(b),
 		v1alpha1.ConditionQuorumSpread:         quorumSpreadCondition(b, o),
+		v1alpha1.ConditionDrainSafe:            drainSafeCondition(b, o),
 		v1alpha1.ConditionPaused:               pausedCondition(b),
 		v1alpha1.ConditionPodTemplateAccepted:  fromProblems(o, v1alpha1.ConditionPodTemplateAccepted, "all spec.podTemplate overrides are accepted"),
 		v1alpha1.ConditionSupported:            fromProblems(o, v1alpha1.ConditionSupported, "all settings in the spec are supported"),

@@ -350,7 +350,7 @@ func TestBrokerConditions(t *testing.T) {
 			got := map[string]wantCondition{}
 			var types []string
 			for _, k := range Conditions(c.broker, c.seen) {
-				if !isConvergence(k.Type) && k.Type != v1alpha1.ConditionQuorumSpread { // these have their own tables
+				if !isConvergence(k.Type) && k.Type != v1alpha1.ConditionQuorumSpread && k.Type != v1alpha1.ConditionDrainSafe { // these have their own tables
 					got[k.Type] = wantCondition{k.Status, k.Reason}
 				}
 				types = append(types, k.Type)

@@ -101,6 +101,7 @@ func brokerStatuses(b *v1alpha1.FelixBroker, o *Observation, members []member) [
 		if i := slices.IndexFunc(o.Claims, func(c plan.Claim) bool { return desired.PodName(b, c.Ordinal) == p.name }); i >= 0 {
 			s.VolumeLost = sanitizeMessage(o.Claims[i].Lost)
 		}
+		s.SoleCopies = soleCopiesState(b, o, p.name)
 		if p.pod != nil {
 			s.Revision = p.pod.Revision
 		}

@@ -56,10 +56,13 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 		return stateFalse(v1alpha1.ReasonUnderReplicated, describeGroups(r.underReplicated)+": under-replicated")
 	case len(failing) > 0:
 		return stateFalse(v1alpha1.ReasonBackgroundFailing, failing[0]+moreBrokersSuffix(len(failing)-1))
-	// Check lost streams last, so that this permanent state does not hide an ongoing failure.
+	// Check lost streams and the budget last, so that these lasting states do not hide an ongoing failure.
 	case len(o.Cluster.LostStreams) > 0:
 		return stateFalse(v1alpha1.ReasonShardsLost, abridgeNames(o.Cluster.LostStreams)+
 			": Durable shards were lost with a broker's volume; delete these streams, then recreate or restore them (see 'kubectl felix recover')")
+	// This reason therefore implies that the brokers themselves are healthy.
+	case o.Drains.lacksGuard():
+		return budgetNotApplied(b, o.Drains)
 	}
 	return asExpected("all brokers are active and all groups are fully replicated")
 }

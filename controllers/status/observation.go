@@ -41,6 +41,9 @@ type Observation struct {
 	// Failure describes the errors of this reconcile other than Conflict. It is empty if there are none.
 	Failure string
 
+	// Drains is nil if the reconcile ended before it reached the PodDisruptionBudget.
+	Drains *Drains
+
 	// RefusedPods is the error with which the StatefulSet fails to create a missing pod, or "".
 	RefusedPods string
 

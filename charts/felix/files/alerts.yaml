@@ -69,6 +69,14 @@ groups:
           summary: FelixBroker {{ $labels.namespace }}/{{ $labels.name }} would lose quorum without zone {{ $labels.domain }}.
           description: The QuorumSpread condition lists the brokers there. Move one with `kubectl felix replace-volume`.
           runbook: docs/operations/alerts.md#felixmajorityinzone
+      - alert: FelixDrainUnsafe
+        expr: felix_operator_broker_condition{condition="DrainSafe"} == 0 unless on (namespace, name) felix_operator_broker_hibernated == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A node drain could cost FelixBroker {{ $labels.namespace }}/{{ $labels.name }} data or quorum.
+          description: Suspend automatic node upgrades. The DrainSafe condition names the brokers and the remedy.
+          runbook: docs/operations/alerts.md#felixdrainunsafe
       - alert: FelixUnderReplicated
         expr: felix_operator_broker_condition{condition="Healthy"} == 0 unless on (namespace, name) felix_operator_broker_hibernated == 1
         for: 15m

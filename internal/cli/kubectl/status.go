@@ -12,7 +12,8 @@ func (a *app) statusCommand() *cobra.Command {
 		Long: `Show a FelixBroker's conditions, brokers, Raft groups, storage, certificates, streams and caches.
 
   IN-SYNC   Whether all replicas on the broker are up to date.
-  CAN-STOP  Whether the broker can stop without any group losing quorum.
+  CAN-STOP  Whether the broker can stop without any group losing quorum. It is also no if
+            a drain of its node would destroy data, because the operator cannot delay the drain.
   SUB-LAG   Number of records by which the broker's slowest subscriber is behind.
   LAG       Number of Raft entries by which a group's slowest member is behind.
   MEMBERS   Members of a group. + marks a learner and ! marks an unreachable member.

@@ -38,6 +38,12 @@ var regressions = []bug{
 		"!isSharedKey(e.Key)",
 		"${0} && (!BUG || e.Key == corev1.LabelHostname)",
 	},
+	{
+		"rejected-budget-counts-as-safe",
+		scripted("controllers/felixbroker", "TestRejectedBudgetIsReportedAsUnsafe"), "controllers/felixbroker/budget.go",
+		"d.BudgetError = failed.Error()",
+		"if !BUG { ${0} }",
+	},
 
 	// Replication and compaction.
 	{

@@ -3220,6 +3220,16 @@ spec:
                       - Voter
                       - NonVoter
                       type: string
+                    soleCopies:
+                      description: |-
+                        Set if the broker's volume is bound to its node and may store the only copy of some data. Protected means that
+                        the pod's eviction waits until that data has moved. Unprotected means that nothing delays a node drain, for the
+                        reason in the DrainSafe condition. Kept means that spec.storage.whenCordoned is Keep, so the data stays on the node.
+                      enum:
+                      - Protected
+                      - Unprotected
+                      - Kept
+                      type: string
                     volumeLost:
                       description: Why the broker's volume is considered lost, for
                         example because its node was deleted. Unset otherwise.
@@ -3274,7 +3284,7 @@ spec:
                 description: |-
                   Current conditions: Ready, Healthy, QuorumHealthy, Progressing, ScaleSafe, StorageReady, CertificatesValid,
                   AutoscalingActive, UDPBuffersSufficient, Paused, PodTemplateAccepted, Supported, HistoryConsistent,
-                  OIDCRulesRestricted, QuorumSpread, MirrorHealthy (with spec.mirror), Reconciling and Stalled.
+                  OIDCRulesRestricted, QuorumSpread, DrainSafe, MirrorHealthy (with spec.mirror), Reconciling and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.

@@ -99,7 +99,8 @@ func Replaced(b *v1alpha1.FelixBroker, old, current []corev1.PersistentVolumeCla
 	c, healthy := meta.FindStatusCondition(b.Status.Conditions, v1alpha1.ConditionProgressing), meta.FindStatusCondition(b.Status.Conditions, v1alpha1.ConditionHealthy)
 	switch {
 	case c == nil || healthy == nil || c.ObservedGeneration != b.Generation:
-	case replaced == len(old) && meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionHealthy):
+	case replaced == len(old) && meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionHealthy),
+		replaced == len(old) && healthy.Reason == v1alpha1.ReasonBudgetNotApplied: // the brokers themselves are healthy
 		return progress, true, nil
 	case c.Reason == v1alpha1.ReasonDrainBlocked && strings.HasPrefix(c.Message, "replacing PVC "):
 		return "", false, refuse("", "%s; %s", progress, c.Message)

@@ -28,7 +28,7 @@ func printBrokerTable(w io.Writer, s *Snapshot, wide bool) {
 		}
 		row := []any{b.Name, brokerPhase(b, m), b.Role, leads, replicas}
 		row = append(row, clusterCells(s, b, m)...)
-		row = append(row, b.Zone, podProblemCell(p, s.Pods != nil), brokerProblem(m))
+		row = append(row, b.Zone, podProblemCell(p, s.Pods != nil), brokerProblem(b, m))
 		if wide {
 			row = append(row, wideCells(s, b, m, p)...)
 		}
@@ -60,7 +60,7 @@ func clusterCells(s *Snapshot, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker)
 	if r, ok := s.Subscribers[b.Name]; ok {
 		subscribers, lag = fmt.Sprint(r.Total), fmt.Sprint(r.Lag)
 	}
-	return []any{m.Shards, term.YesNo(m.InSync), term.YesNo(m.CanStop), clients, subscribers, lag, disk}
+	return []any{m.Shards, term.YesNo(m.InSync), term.YesNo(canStop(b, m)), clients, subscribers, lag, disk}
 }
 
 func wideCells(s *Snapshot, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker, p *corev1.Pod) []any {
@@ -90,14 +90,31 @@ func brokerPhase(b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) string {
 	return string(b.Phase)
 }
 
-func brokerProblem(m *admin.ClusterBroker) string {
-	if m == nil {
-		return ""
+// canStop reports whether a broker can stop without loss of quorum, and its node can be drained without loss of data.
+func canStop(b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) bool {
+	return m.CanStop && b.SoleCopies != v1alpha1.SoleCopiesUnprotected
+}
+
+// soleCopiesNotes describes what a node drain does to a broker's sole copies.
+var soleCopiesNotes = map[v1alpha1.SoleCopiesState]string{
+	v1alpha1.SoleCopiesProtected:   "a drain first moves its sole copies",
+	v1alpha1.SoleCopiesUnprotected: "nothing protects its sole copies from a drain (see DrainSafe)",
+	v1alpha1.SoleCopiesKept:        "its sole copies are lost if you remove its node",
+}
+
+func brokerProblem(b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) string {
+	var reasons []string
+	switch {
+	case m == nil:
+	case m.Trouble != "":
+		reasons = append(reasons, m.Trouble)
+	default:
+		reasons = append(reasons, m.Because...)
 	}
-	if m.Trouble != "" {
-		return m.Trouble
+	if note := soleCopiesNotes[b.SoleCopies]; note != "" {
+		reasons = append(reasons, note)
 	}
-	return strings.Join(m.Because, "; ")
+	return strings.Join(reasons, "; ")
 }
 
 func podReady(p *corev1.Pod) bool {

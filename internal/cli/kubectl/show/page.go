@@ -191,7 +191,8 @@ func isNormal(c *metav1.Condition) bool {
 	if c.Type == v1alpha1.ConditionAutoscalingActive && c.Reason == v1alpha1.ReasonOff {
 		return true
 	}
-	return c.Status == metav1.ConditionTrue
+	// SoleCopies explains why the PodDisruptionBudget allows no eviction.
+	return c.Status == metav1.ConditionTrue && c.Reason != v1alpha1.ReasonSoleCopies
 }
 
 func printGaps(w io.Writer, all []Gap) {
