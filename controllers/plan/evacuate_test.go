@@ -198,3 +198,35 @@ func TestPodsWithSoleCopiesAreNamed(t *testing.T) {
 		}
 	}
 }
+
+// A budget that exempted the brokers without sole copies would fail here: the shard arrives between two reconciles.
+func TestShardThatArrivesJustBeforeADrainSurvives(t *testing.T) {
+	s := onLocalVolumes(t, 3)
+	s.w.useLocalVolumes(0)
+	s.w.claims[1].shards = 1
+	done(t, s, 10)
+	s.w.claims[1].shards = 0
+	s.w.claims[2].simVolume = simVolume{shards: 1, cordoned: true, doomed: true}
+	s.drainNodes()
+	done(t, s, 300)
+	shards := 0
+	for _, c := range s.w.claims {
+		shards += c.shards
+	}
+	if shards != 1 {
+		t.Errorf("shards after the drain: got %d, want 1\n%s", shards, s)
+	}
+}
+
+func TestBrokerWithoutSoleCopiesIsReleasedWithoutMovingData(t *testing.T) {
+	s := onLocalVolumes(t, 3)
+	s.w.useLocalVolumes(0)
+	s.w.claims[1].shards = 1
+	s.w.claims[2].cordoned = true
+	s.log = nil
+	s.reconcile(100)
+	s.reconcile(100)
+	if got := s.reconcile(100).Drained; !slices.Equal(got, []string{"felix-2"}) {
+		t.Errorf("evictable pods three reconciles after the cordon: got %v, want felix-2\n%s", got, s)
+	}
+}
