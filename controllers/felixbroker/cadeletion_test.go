@@ -31,3 +31,23 @@ func TestCADeletedDuringReconcileIsNotRestored(t *testing.T) {
 		t.Error("the deleted CA is back")
 	}
 }
+
+func TestCAIsAdoptedOnlyWithOneOfItsVolumes(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
+	b.ready()
+	var ca corev1.Secret
+	b.read("fx-ca", &ca)
+	ca.OwnerReferences = ca.OwnerReferences[1:] // the garbage collector has removed a deleted FelixBroker
+	b.must(b.api.Update(t.Context(), &ca))
+	for _, owner := range ca.OwnerReferences {
+		if data, err := b.r.readCA(t.Context(), b.broker()); err != nil || data == nil {
+			t.Fatalf("readCA while PVC %s exists: got error %v, want the CA", owner.Name, err)
+		}
+		var claim corev1.PersistentVolumeClaim
+		b.read(owner.Name, &claim)
+		b.must(b.api.Delete(t.Context(), &claim))
+	}
+	if _, err := b.r.readCA(t.Context(), b.broker()); err == nil {
+		t.Error("readCA without the PVCs: got the old CA, want a wait for its deletion")
+	}
+}

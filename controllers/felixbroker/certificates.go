@@ -2,9 +2,11 @@ package felixbroker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,7 +16,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"felix.dev/felix/api/v1alpha1"
-	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/fleet"
 	"felix.dev/felix/controllers/pki"
@@ -77,20 +78,16 @@ func readSecret(ctx context.Context, reader client.Reader, namespace, name strin
 	return secret, nil
 }
 
-// reconcileCertificates issues and renews certificates. The brokers parameter is the result of runningBrokers. If the
-// returned certificates are nil, nothing was stored and the existing certificates remain in use.
-func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.FelixBroker, brokers []admin.ClusterBroker) (*certificates, error) {
+// reconcileCertificates issues and renews certificates. If the returned certificates are nil, nothing was stored and
+// the existing certificates remain in use.
+func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot) (*certificates, error) {
 	managed := b.Spec.TLS.Mode == v1alpha1.TLSManaged
 	in := pki.Input{
 		Now: r.cfg.Clock.Now(), Leaves: map[string]pki.Data{}, Wanted: r.wantedLeaves(b),
 		Duration: b.Spec.TLS.Duration.Duration, RenewBefore: b.Spec.TLS.RenewBefore.Duration,
-		Rotate: b.Annotations[pki.RotateAnnotation], Hold: r.cfg.RotationHold, Brokers: brokers,
+		Rotate: b.Annotations[pki.RotateAnnotation], Hold: r.cfg.RotationHold, Brokers: runningBrokers(s),
 	}
-	// Confirm a cache miss with the API server. A stale cache would otherwise cause a second CA to be generated.
-	ca, err := r.secretData(ctx, r.cfg.Client, b, desired.CAName(b))
-	if err == nil && ca == nil {
-		ca, err = r.secretData(ctx, r.cfg.Live, b, desired.CAName(b))
-	}
+	ca, err := r.readCA(ctx, b)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +107,7 @@ func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.Feli
 	}
 	// Store the CA first, so that no bundle or certificate refers to a CA whose key was never saved. If a user deleted
 	// the CA's Secret after it was read, do not recreate the Secret, because the key may be compromised.
-	if _, err := r.applyObject(ctx, b, newSecret(b, desired.CAName(b), corev1.SecretTypeOpaque, out.CA), ca == nil); err != nil {
+	if _, err := r.applyObject(ctx, b, caSecret(b, s.claims, out.CA), ca == nil); err != nil {
 		return nil, err
 	}
 	r.recordCertificateEvents(b, out.Events)
@@ -124,6 +121,34 @@ func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.Feli
 	// copy of the bundle, and the operator must not trust that issuer.
 	err = r.storeLeaves(ctx, b, p)
 	return p, errors.Join(err, r.readPublicCert(ctx, b, p))
+}
+
+// readCA returns the data of the CA's Secret, or nil if there is none. A Secret that has outlived its FelixBroker and all
+// its PVCs is about to be garbage collected. It is not adopted, because the new cluster must have its own CA.
+func (r *Reconciler) readCA(ctx context.Context, b *v1alpha1.FelixBroker) (pki.Data, error) {
+	secret, err := readSecret(ctx, r.cfg.Client, b.Namespace, desired.CAName(b))
+	if err == nil && secret == nil {
+		// Confirm a cache miss with the API server. A stale cache would otherwise cause a second CA to be generated.
+		secret, err = readSecret(ctx, r.cfg.Live, b.Namespace, desired.CAName(b))
+	}
+	if secret == nil {
+		return nil, err
+	}
+	otherKind := func(o metav1.OwnerReference) bool { return o.Kind != claimKind }
+	if len(secret.OwnerReferences) == 0 || slices.ContainsFunc(secret.OwnerReferences, otherKind) {
+		return secret.Data, nil
+	}
+	for _, owner := range secret.OwnerReferences {
+		var claim corev1.PersistentVolumeClaim
+		err := r.cfg.Live.Get(ctx, types.NamespacedName{Namespace: b.Namespace, Name: owner.Name}, &claim)
+		if client.IgnoreNotFound(err) != nil {
+			return nil, fmt.Errorf("read PVC %s: %w", owner.Name, err)
+		}
+		if err == nil && claim.UID == owner.UID {
+			return secret.Data, nil
+		}
+	}
+	return nil, &terminatingError{kind: "Secret", name: secret.Name}
 }
 
 // readExternalServerCert reads a server certificate that the user or cert-manager provides, and adds its CA to the bundle.
@@ -158,6 +183,25 @@ func (r *Reconciler) storeLeaves(ctx context.Context, b *v1alpha1.FelixBroker, p
 		}
 	}
 	return errors.Join(problems...)
+}
+
+const claimKind = "PersistentVolumeClaim"
+
+// caSecret returns the Secret of the CA. PVCs that outlive the FelixBroker own it too, so the garbage collector deletes it
+// with the last of them. A FelixBroker that resumes the cluster on those PVCs adopts the CA that the clients trust.
+func caSecret(b *v1alpha1.FelixBroker, claims []corev1.PersistentVolumeClaim, data pki.Data) *corev1.Secret {
+	secret := newSecret(b, desired.CAName(b), corev1.SecretTypeOpaque, data)
+	if !b.HasStorage() || b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete {
+		return secret
+	}
+	var owners []metav1.OwnerReference
+	for i := range claims {
+		owners = append(owners, metav1.OwnerReference{APIVersion: "v1", Kind: claimKind, Name: claims[i].Name, UID: claims[i].UID})
+	}
+	// The cache lists objects in any order, and a new order would cause a write.
+	slices.SortFunc(owners, func(x, y metav1.OwnerReference) int { return cmp.Compare(x.Name, y.Name) })
+	secret.OwnerReferences = append(secret.OwnerReferences, owners...)
+	return secret
 }
 
 func newSecret(b *v1alpha1.FelixBroker, name string, kind corev1.SecretType, data pki.Data) *corev1.Secret {

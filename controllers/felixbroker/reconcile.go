@@ -148,7 +148,7 @@ func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroke
 		o.addError(err)
 		return
 	}
-	o.certificates, err = r.reconcileCertificates(ctx, b, runningBrokers(s))
+	o.certificates, err = r.reconcileCertificates(ctx, b, s)
 	o.addError(err)
 	if o.certificates != nil {
 		identity = identityOf(o.certificates.pkiOutput.Leaves["operator"])

@@ -134,3 +134,19 @@ func TestSchemaKnowsValues(t *testing.T) {
 	}
 	compare("", schema, values)
 }
+
+func TestCRDsAreExcludedFromPruning(t *testing.T) {
+	for _, plural := range []string{"felixbrokers", "felixcaches", "felixstreams"} {
+		var crd struct {
+			Metadata struct{ Annotations map[string]string }
+		}
+		readYAML(t, chartDir+"/files/crds/felix.dev_"+plural+".yaml", &crd)
+		for key, want := range map[string]string{
+			"argocd.argoproj.io/sync-options": "Prune=false,Delete=false", "kustomize.toolkit.fluxcd.io/prune": "disabled",
+		} {
+			if got := crd.Metadata.Annotations[key]; got != want {
+				t.Errorf("annotation %s of the CRD %s: got %q, want %q", key, plural, got, want)
+			}
+		}
+	}
+}

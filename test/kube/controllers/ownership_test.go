@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -50,6 +51,45 @@ func TestRestoredObjectsAreAdopted(t *testing.T) {
 	if got := []byte(bundle.Data[pki.KeyBundle]); !bytes.Equal(got, saved.Bundle) {
 		t.Errorf("the clients' CA bundle: got\n%s\nwant the restored CA\n%s", got, saved.Bundle)
 	}
+}
+
+func TestCAStaysAsLongAsTheVolumes(t *testing.T) {
+	l := newTestEnv(t)
+	b := l.create(l.newBroker())
+	l.settled(b)
+	key := client.ObjectKey{Namespace: l.namespace, Name: desired.CAName(b)}
+	var before, after corev1.Secret
+	l.must(l.client.Get(t.Context(), key, &before))
+	deleteBroker := func() {
+		t.Helper()
+		l.must(l.client.Delete(t.Context(), b))
+		l.brokerGone(b)
+		l.eventually("the pods are deleted", func() error {
+			l.must(l.pods.Collect(t.Context()))
+			if pods := l.uids(b); len(pods) > 0 {
+				return fmt.Errorf("got pods %v", pods)
+			}
+			return nil
+		})
+	}
+
+	deleteBroker()
+	b = l.create(l.newBroker())
+	l.settled(b)
+	l.must(l.client.Get(t.Context(), key, &after))
+	if after.UID != before.UID || !maps.EqualFunc(after.Data, before.Data, bytes.Equal) {
+		t.Errorf("the CA of the recreated FelixBroker: got Secret %s, want %s with unchanged data", after.UID, before.UID)
+	}
+
+	deleteBroker()
+	l.must(l.client.DeleteAllOf(t.Context(), &corev1.PersistentVolumeClaim{}, client.InNamespace(l.namespace)))
+	l.eventually("the CA is deleted with the PVCs", func() error {
+		l.must(l.pods.Collect(t.Context()))
+		if err := l.client.Get(t.Context(), key, &after); !apierrors.IsNotFound(err) {
+			return fmt.Errorf("got a Secret with the owners %v and the error %q, want NotFound", after.OwnerReferences, fmt.Sprint(err))
+		}
+		return nil
+	})
 }
 
 // The operator adopts an existing object of any kind that it applies. OwnerReferencesPermissionEnforcement allows that

@@ -75,7 +75,8 @@ func (s *Sim) Collect(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
-// collectKind deletes the objects of a kind whose owners no longer exist.
+// collectKind deletes the objects of a kind whose owners no longer exist. An object that has another owner only loses
+// the references to the deleted ones.
 func (s *Sim) collectKind(ctx context.Context, kind schema.GroupVersionKind) error {
 	objects, err := s.list(ctx, kind)
 	if err != nil {
@@ -86,20 +87,27 @@ func (s *Sim) collectKind(ctx context.Context, kind schema.GroupVersionKind) err
 		if len(object.OwnerReferences) == 0 || object.DeletionTimestamp != nil {
 			continue
 		}
-		left := 0
+		var left []metav1.OwnerReference
 		for _, owner := range object.OwnerReferences {
 			exists, err := s.ownerExists(ctx, owner)
 			if err != nil {
 				return err
 			}
 			if exists {
-				left++
+				left = append(left, owner)
 			}
 		}
-		if left == 0 {
-			if err := s.client.Delete(ctx, object, client.Preconditions{UID: &object.UID}); client.IgnoreNotFound(err) != nil {
-				return err
-			}
+		var err error
+		switch {
+		case len(left) == 0:
+			err = s.client.Delete(ctx, object, client.Preconditions{UID: &object.UID})
+		case len(left) < len(object.OwnerReferences):
+			before := object.DeepCopy()
+			object.OwnerReferences = left
+			err = s.client.Patch(ctx, object, client.MergeFrom(before))
+		}
+		if client.IgnoreNotFound(err) != nil {
+			return err
 		}
 	}
 	return nil
