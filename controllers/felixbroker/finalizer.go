@@ -60,7 +60,7 @@ func (r *Reconciler) finalizeDeletion(ctx context.Context, b *v1alpha1.FelixBrok
 			}
 		}
 		if len(streams) > 0 {
-			return inUseMessage(kind, streams), r.cancelForegroundDeletion(ctx, b)
+			return inUseMessage(kind, streams) + deletionRisk(b), r.cancelForegroundDeletion(ctx, b)
 		}
 	}
 	if !terminating {
@@ -154,7 +154,7 @@ func (r *Reconciler) cachesOf(ctx context.Context, b *v1alpha1.FelixBroker) (nam
 	var all v1alpha1.FelixCacheList
 	err := r.cfg.Live.List(ctx, &all, client.InNamespace(b.Namespace))
 	if apierrors.IsForbidden(err) && b.HasStorage() && b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete {
-		return nil, fmt.Errorf("list FelixCaches: %w; update the operator's role, or set spec.deletionPolicy to Delete", err)
+		return nil, fmt.Errorf("list FelixCaches: %w; update the operator's role, or set spec.deletionPolicy to Delete if no cache on the volumes is needed", err)
 	}
 	if client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err) && !apierrors.IsForbidden(err) {
 		return nil, fmt.Errorf("list FelixCaches: %w", err)
@@ -174,6 +174,17 @@ func inUseMessage(kind string, streams []string) string {
 		names += fmt.Sprintf(" and %d more", more)
 	}
 	return "deletion is blocked by " + kind + "s that reference this FelixBroker (" + names + "); delete them first, or set spec.deletionPolicy to Delete"
+}
+
+// deletionRisk returns the end of a message that explains how to unblock b's deletion. It names the data that is at stake.
+func deletionRisk(b *v1alpha1.FelixBroker) string {
+	if b.HasStorage() && b.Spec.Storage.WhenDeleted != v1alpha1.ClaimDelete {
+		return ". The volumes stay, but deleting a FelixStream or FelixCache whose deletionPolicy is Delete deletes its records"
+	}
+	if b.HasStorage() {
+		return ". Either way all records are deleted, unless you first set spec.storage.whenDeleted to Retain or take a backup"
+	}
+	return ". Either way the records in the brokers' memory are lost, so first save those that you need"
 }
 
 // deleteClaims implements storage.whenDeleted: Delete. Kubernetes removes each PVC after its pod has terminated.

@@ -125,7 +125,7 @@ func awaitedRestore(s *snapshot) *status.StreamProblem {
 	case s.broker.Restoring():
 		return newProblem(v1alpha1.ReasonRestoring, "waiting for FelixBroker %s to complete spec.restore", s.broker.Name)
 	case s.actual != nil && s.actual.Restore.Pending:
-		return newProblem(v1alpha1.ReasonRestoring, "the restore of stream %s is incomplete; if it is not running, repeat it or delete the stream", wireName(s.stream))
+		return newProblem(v1alpha1.ReasonRestoring, "the restore of stream %s is incomplete; if it is not running, repeat it, and delete the stream only if its backup or source still has the records", wireName(s.stream))
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func decideCreate(s *snapshot, d decision) decision {
 	if s.stream.Status.StreamID != "" {
 		d.event = &pendingEvent{
 			warning: true, reason: "StreamRecreated", action: "Create",
-			text: fmt.Sprintf("stream %s was missing from the brokers and has been recreated empty", d.spec.Name),
+			text: fmt.Sprintf("stream %s was missing from the brokers and has been recreated empty; a standby or a backup may still have its records, so save them before a resync or a prune", d.spec.Name),
 		}
 	}
 	return d

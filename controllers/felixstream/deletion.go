@@ -44,7 +44,7 @@ func decideDeletion(s *snapshot) decision {
 		return decision{needsFinalizer: true, retry: true, blockingProblem: deletionBlockedProblem(s.brokerProblem)}
 	case s.actual != nil && isCopy(s.actual) && s.actual.Mirror.Peer != deletionID(s.actual):
 		// The same manifest may be deleting the source, or a promotion may still need these records.
-		return abandon("it is a standby or in a drill, and may be the only copy; delete it with 'felix stream delete'")
+		return abandon("it is a standby or in a drill, and may be the only copy; once you have checked that the source or a backup has its records, delete it with 'felix stream delete'")
 	default:
 		return decision{
 			needsFinalizer: true, call: callDelete, condition: deletionCondition(s),
@@ -85,7 +85,7 @@ func fenceNotice(s *snapshot) string {
 	if wireName(s.stream).IsCache() || !mayBeMirrored(s) {
 		return ""
 	}
-	return "; if the stream is now read-only, delete it with 'felix stream delete', or keep it with 'felix mirror promote --force'"
+	return "; if the stream is now read-only, it still has its records: keep it with 'felix mirror promote --force', or delete it with 'felix stream delete'"
 }
 
 // deletionID returns the successor in a deletionFence. No stream has that incarnation, so it identifies a standby whose

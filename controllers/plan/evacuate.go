@@ -119,7 +119,7 @@ func (v *view) checkEvacuation(c *Claim) (Wait, bool) {
 		return w, false
 	}
 	if lost := v.Cluster.LostStreams; len(lost) > 0 { // a drain never finishes while the broker owns a lost shard
-		return stalledWait(v1alpha1.ReasonDrainBlocked, "lost shards cannot be moved; first delete their streams: %s", abridgeNames(lost)), false
+		return stalledWait(v1alpha1.ReasonDrainBlocked, "lost shards cannot be moved; run 'kubectl felix recover' to look for a surviving copy before you delete their streams: %s", abridgeNames(lost)), false
 	}
 	return v.checkReplicasRestored()
 }

@@ -92,7 +92,7 @@ func TestBlockedEvacuationIsReported(t *testing.T) {
 
 	for words, change := range map[string]func(*Observed){
 		"StorageClass typo does not exist": func(o *Observed) { o.MissingClass = "typo" },
-		"first delete their streams":       func(o *Observed) { o.Cluster.LostStreams = []string{"orders"} },
+		"look for a surviving copy":        func(o *Observed) { o.Cluster.LostStreams = []string{"orders"} },
 		"does not fit in 1Gi": func(o *Observed) {
 			o.Claims[1].Requested = resource.MustParse("5Gi")
 			brokerOf(o, "felix-1").Usage = &admin.BrokerUsage{StoredBytes: 1 << 30}

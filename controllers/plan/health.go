@@ -34,7 +34,7 @@ func (v *view) syncProblem(except ...int32) (Wait, bool) {
 		_, ordinal, ok := splitPodName(pod)
 		if slices.Contains(v.unmatchedNodes, b.Node) {
 			if !b.Up || !b.InSync {
-				return stalledWait(v1alpha1.ReasonBrokerDown, "broker %s is down or out of sync and matches no pod of this StatefulSet; remove it from the cluster if it is permanently lost",
+				return stalledWait(v1alpha1.ReasonBrokerDown, "broker %s is down or out of sync and matches no pod of this StatefulSet; start it on its disk if you can, because removing it from the cluster loses the shards that only it stores",
 					b.Node), true
 			}
 			continue
@@ -192,7 +192,7 @@ func (v *view) podTerminatingWait(p *Pod) Wait {
 	}
 	hint := "the pod is not assigned to a node"
 	if p.Host != "" {
-		hint = fmt.Sprintf("check node %s, and delete its Node object if the node is permanently lost", p.Host)
+		hint = fmt.Sprintf("check node %s, and delete its Node object if the node is permanently lost; keep its local disks, which may have the only copy of a shard", p.Host)
 	}
 	return stalledWait(v1alpha1.ReasonTerminating, "pod %s is still terminating after its grace period ended at %s: %s", p.Name, formatTime(p.Terminating), hint)
 }

@@ -39,7 +39,7 @@ func (v *view) checkMemory(next *Pod) (Wait, bool) {
 		}
 		if raised := next.MemoryLimit > 0 && (p.MemoryLimit == 0 || p.MemoryLimit > next.MemoryLimit); !raised {
 			return stalledWait(v1alpha1.ReasonInsufficientMemory,
-				"updated pod %s lacks the memory to load %d of its shards; the rolling update is halted until you raise the memory limit, delete state or roll back",
+				"updated pod %s lacks the memory to load %d of its shards; the rolling update is halted until you raise the memory limit, roll back, or delete state that you no longer need",
 				p.Name, v.unloadedShards(p)), false
 		}
 	}

@@ -21,7 +21,7 @@ func (v *view) roll() decision {
 			return blockedOn(w)
 		}
 		r := v.awaitHealthy()
-		r.addWaits(stalledWait(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
+		r.addWaits(stalledWait(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them one at a time, each when all brokers are ready and in sync: %s", len(old), podNames(old)))
 		return r
 	}
 	dead := v.deadPods(old)

@@ -60,7 +60,7 @@ func (v *view) checkMissingClaims(n int32) (Wait, bool) {
 		return Wait{}, true
 	}
 	return stalledWait(v1alpha1.ReasonClaimMissing,
-		"missing PVCs with retained volumes: %s; the brokers do not start until you recreate the PVCs or delete the volumes; run 'kubectl felix recover' for the steps", names), false
+		"missing PVCs with retained volumes: %s; the volumes still have the data, so the brokers do not start until you recreate the PVCs; run 'kubectl felix recover' for the steps", names), false
 }
 
 func (v *view) missingClaimNames(match func(MissingClaim) bool) string {

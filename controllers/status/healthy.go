@@ -44,7 +44,7 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 		return stateFalse(v1alpha1.ReasonShardUnavailable, impaired[0]+moreBrokersSuffix(len(impaired)-1))
 	case len(unloaded) > 0:
 		return stateFalse(v1alpha1.ReasonInsufficientMemory, unloaded[0]+moreBrokersSuffix(len(unloaded)-1)+
-			"; raise the memory limit in spec.resources, or delete caches or streams")
+			"; raise the memory limit in spec.resources, or delete caches or streams that you no longer need")
 	}
 	if moving := append(namesInPhase(members, v1alpha1.PhaseDraining), namesInPhase(members, v1alpha1.PhaseDrained)...); len(moving) > 0 {
 		return stateFalse(v1alpha1.ReasonDraining, abridgeNames(moving)+": cordoned, draining or awaiting removal from the cluster")
@@ -59,7 +59,7 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 	// Check lost streams and the budget last, so that these lasting states do not hide an ongoing failure.
 	case len(o.Cluster.LostStreams) > 0:
 		return stateFalse(v1alpha1.ReasonShardsLost, abridgeNames(o.Cluster.LostStreams)+
-			": Durable shards were lost with a broker's volume; delete these streams, then recreate or restore them (see 'kubectl felix recover')")
+			": Durable shards were lost with a broker's volume; before you delete these streams, run 'kubectl felix recover', because the old volume, a standby or a backup may have their records")
 	// This reason therefore implies that the brokers themselves are healthy.
 	case o.Drains.lacksGuard():
 		return budgetNotApplied(b, o.Drains)

@@ -15,6 +15,12 @@ import (
 // confirmLoss lists the data that will be lost, and returns an error unless the user enters the confirmation phrase. It
 // prompts for the phrase only if the last argument, the value of --confirm, is empty.
 func (a *app) confirmLoss(ctx context.Context, l decide.Loss, given string) error {
+	if len(l.Alternatives) > 0 {
+		fmt.Fprintln(a.env.Stderr, "Consider these first:")
+	}
+	for _, alternative := range l.Alternatives {
+		fmt.Fprintln(a.env.Stderr, "  - "+alternative)
+	}
 	fmt.Fprintln(a.env.Stderr, "This cannot be undone. The following will be permanently lost:")
 	for _, loss := range l.Losses {
 		fmt.Fprintln(a.env.Stderr, "  - "+loss)

@@ -27,7 +27,7 @@ func PlanForcedRecovery(s *Snapshot, survivor string) (ForcedRecovery, error) {
 	case reportedReady(b):
 		return ForcedRecovery{}, refuse("", "--survivor requires confirmed quorum loss: the operator reports %s/%s as Ready", b.Namespace, b.Name)
 	case !b.HasStorage():
-		return ForcedRecovery{}, refuse(d.Options[0], "%s/%s has no volumes", b.Namespace, b.Name)
+		return ForcedRecovery{}, refuse("run 'kubectl felix recover' for options", "%s/%s has no volumes", b.Namespace, b.Name)
 	case stateOf(b) == v1alpha1.StatePaused:
 		return ForcedRecovery{}, refuse("run 'kubectl felix resume' first", "%s/%s is paused", b.Namespace, b.Name)
 	case i < 0:
@@ -40,6 +40,7 @@ func PlanForcedRecovery(s *Snapshot, survivor string) (ForcedRecovery, error) {
 		r.Request.Attempt += last.Attempt
 	}
 	r.Phrase = fmt.Sprintf("keep only the data of %s/%s", b.Namespace, survivor)
+	r.Alternatives = append(s.harmlessOptions(d.Brokers), "a standby or a backup may be newer than "+survivor+": run 'kubectl felix recover' for the steps")
 	r.Losses = []string{
 		"Quorum records and stream changes that " + survivor + " has not received, even if they were acknowledged",
 		"all records of Quorum shards that have no replica on " + survivor,

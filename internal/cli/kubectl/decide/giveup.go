@@ -15,6 +15,8 @@ import (
 type Loss struct {
 	Losses []string
 	Phrase string
+	// Alternatives are the ways to keep or recover some of that data, for the user to consider first.
+	Alternatives []string
 }
 
 // GiveUp is a plan to discard a broker's volume. The broker's PVC and pod are deleted, and the broker rejoins empty and
@@ -61,17 +63,28 @@ func PlanGiveUp(s *Snapshot, pod string) (GiveUp, error) {
 	}
 	g.Phrase = fmt.Sprintf("lose the volume of %s", pod)
 	g.Losses = []string{"PVC " + g.Claim + " and its volume, unless the volume's reclaim policy is Retain"}
-	switch owned := s.Owned[m.Node]; {
-	case len(owned) > 0:
-		for _, shard := range owned {
-			g.Losses = append(g.Losses, "shard "+shard+", which only this broker stores")
-		}
-	case s.Owned == nil && m.Shards > 0:
-		g.Losses = append(g.Losses, fmt.Sprintf("%d shards that only this broker stores (their names could not be listed)", m.Shards))
-	default:
+	sole := s.soleCopiesOf(m)
+	if len(sole) == 0 {
 		g.Losses = append(g.Losses, "no records: all data on this broker is replicated")
+		return g, nil
 	}
+	g.Losses = append(g.Losses, sole...)
+	g.Alternatives = []string{"bring back the node or volume of " + pod + ": that loses nothing", s.keepVolumeAdvice(pod), standbyAdvice(b), backupAdvice(b)}
 	return g, nil
+}
+
+// soleCopiesOf describes the data that only the given broker may store.
+func (s *Snapshot) soleCopiesOf(m *admin.ClusterBroker) (sole []string) {
+	for _, shard := range s.Owned[m.Node] {
+		sole = append(sole, "shard "+shard+", which only this broker stores")
+	}
+	if s.Owned == nil && m.Shards > 0 {
+		sole = append(sole, fmt.Sprintf("%d shards that only this broker stores (their names could not be listed)", m.Shards))
+	}
+	if n := oldCopies(m); n > 0 {
+		sole = append(sole, fmt.Sprintf("the old copies of %d moved shards, which may be the only intact ones", n))
+	}
+	return sole
 }
 
 // groupDependingOn returns a Raft group in which the given broker votes and the other live voters are no majority.

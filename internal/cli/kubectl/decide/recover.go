@@ -92,14 +92,14 @@ func (s *Snapshot) diagnoseWithQuorum(d *Diagnosis) {
 	}
 }
 
-// diagnoseLostStreams adds an option for each stream that lost an unreplicated shard with a replaced volume.
+// diagnoseLostStreams adds the options for streams that lost an unreplicated shard with a replaced volume.
 func (s *Snapshot) diagnoseLostStreams(d *Diagnosis) {
-	for _, name := range s.Cluster.LostStreams {
-		d.Verdict = Degraded
-		d.Summary = fmt.Sprintf("%s/%s has quorum, but Durable shards were lost with a broker's volume", s.Broker.Namespace, s.Broker.Name)
-		d.Options = append(d.Options, "stream "+name+": copy the records that you need from its other shards. "+
-			"Delete the stream (a FelixStream needs deletionPolicy: Delete), then recreate it or restore it from a backup")
+	if len(s.Cluster.LostStreams) == 0 {
+		return
 	}
+	d.Verdict = Degraded
+	d.Summary = fmt.Sprintf("%s/%s has quorum, but Durable shards were lost with a broker's volume", s.Broker.Namespace, s.Broker.Name)
+	d.Options = append(d.Options, s.lostStreamAdvice()...)
 }
 
 func pendingAdvice(p BrokerState) string {
@@ -130,7 +130,9 @@ func (s *Snapshot) diagnoseQuorumLoss(d *Diagnosis) {
 		d.Verdict = MajorityLost
 		d.Summary = fmt.Sprintf("%s/%s has no quorum: %s. It has no persistent volumes, so the data of the failed brokers is lost", b.Namespace, b.Name, state)
 		d.Options = []string{
-			fmt.Sprintf("restart as an empty cluster: kubectl delete pods -n %s -l app.kubernetes.io/name=felix,app.kubernetes.io/instance=%s,app.kubernetes.io/component=broker", b.Namespace, b.Name),
+			"if the failed brokers are still running, restore the network between the pods: that loses nothing",
+			standbyAdvice(b),
+			"otherwise, " + restartEmptyAdvice(b),
 		}
 		return
 	}
@@ -143,7 +145,7 @@ func (s *Snapshot) diagnoseQuorumLoss(d *Diagnosis) {
 		for _, option := range lastResortOptions(b, d.Brokers) {
 			d.Options = append(d.Options, "only if these volumes are permanently lost, "+option)
 		}
-		d.Options = append(d.Options, "only if these volumes are permanently lost and you have no backup, "+recreateOption)
+		d.Options = append(d.Options, "only if these volumes are permanently lost and you have no standby or backup, "+recreateOption)
 		return
 	}
 	if up+down+pending >= need {
@@ -154,7 +156,11 @@ func (s *Snapshot) diagnoseQuorumLoss(d *Diagnosis) {
 	d.Verdict = MajorityLost
 	d.Summary = fmt.Sprintf("%s/%s has lost quorum: %s, %d with an intact volume. Unless a lost volume returns, "+
 		"every option can lose acknowledged records", b.Namespace, b.Name, state, up+down)
-	d.Options = slices.Concat(d.Options, lastResortOptions(b, d.Brokers), []string{recreateOption})
+	d.Options = slices.Concat(d.Options, lastResortOptions(b, d.Brokers), []string{"only if no volume, standby or backup has the records, " + recreateOption})
+}
+
+func restartEmptyAdvice(b *v1alpha1.FelixBroker) string {
+	return fmt.Sprintf("save what the running brokers still serve, and restart as an empty cluster: kubectl delete pods -n %s -l app.kubernetes.io/name=felix,app.kubernetes.io/instance=%s,app.kubernetes.io/component=broker", b.Namespace, b.Name)
 }
 
 // harmlessOptions returns the ways to regain quorum that lose no data, starting with the brokers that have a volume.
@@ -187,6 +193,7 @@ func lastResortOptions(b *v1alpha1.FelixBroker, brokers []BrokerState) (options 
 	if i >= 0 {
 		options = append(options, fmt.Sprintf("continue with the data of one broker: kubectl felix recover %s --survivor %s", b.Name, brokers[i].Pod))
 	}
+	options = append(options, standbyAdvice(b))
 	if backup := b.Spec.Backup; backup != nil {
 		options = append(options, "create a FelixBroker whose spec.restore reads "+backup.Destination.URL+" (docs/operations/kubernetes-backup.md)")
 	}

@@ -29,7 +29,8 @@ type Recreate struct {
 // FelixBroker has volumes and is not being deleted.
 func PlanRecreate(s *Snapshot) (Recreate, error) {
 	b := s.Broker
-	switch d := Diagnose(s); {
+	d := Diagnose(s)
+	switch {
 	case b.DeletionTimestamp != nil:
 		return Recreate{}, refuse("", "%s/%s is being deleted", b.Namespace, b.Name)
 	case d.Verdict != MajorityDown && d.Verdict != MajorityLost:
@@ -37,11 +38,16 @@ func PlanRecreate(s *Snapshot) (Recreate, error) {
 	case reportedReady(b):
 		return Recreate{}, refuse("", "--recreate requires confirmed quorum loss: the operator reports %s/%s as Ready", b.Namespace, b.Name)
 	case !b.HasStorage():
-		return Recreate{}, refuse(d.Options[0], "%s/%s has no volumes", b.Namespace, b.Name)
+		return Recreate{}, refuse("run 'kubectl felix recover' for options", "%s/%s has no volumes", b.Namespace, b.Name)
 	}
 	inUse := len(s.Streams) > 0 || len(s.Caches) > 0 || s.CachesUnknown
 	r := Recreate{Object: freshManifest(b), Unprotect: inUse && b.Spec.DeletionPolicy != v1alpha1.BrokerDelete}
 	r.Discard = len(Terminating(s.Claims)) > 0
+	var pods []string
+	for _, p := range d.Brokers {
+		pods = append(pods, p.Pod)
+	}
+	r.Alternatives = slices.Concat(s.harmlessOptions(d.Brokers), lastResortOptions(b, d.Brokers), []string{s.keepVolumeAdvice(pods...)})
 	r.Losses = dataLosses(s)
 	for i := range s.Claims {
 		r.Losses = append(r.Losses, "PVC "+s.Claims[i].Name+" and its volume, unless the volume's reclaim policy is Retain")

@@ -27,7 +27,7 @@ func Restart(b *v1alpha1.FelixBroker, now time.Time) (Change, error) {
 	message := fmt.Sprintf("requested a rolling restart of %s/%s", b.Namespace, b.Name)
 	switch b.Spec.UpdateStrategy.Type {
 	case v1alpha1.UpdateOnDelete:
-		message += "; updateStrategy is OnDelete, so you must delete each pod to restart it"
+		message += "; updateStrategy is OnDelete, so you must delete the pods, one at a time, each when all brokers are ready and in sync"
 	case v1alpha1.UpdateSupervised:
 		message += "; updateStrategy is Supervised, so you must delete the metadata leader's pod to finish"
 	default:

@@ -52,7 +52,8 @@ func (s *Snapshot) diagnoseTerminatingClaims(d *Diagnosis) {
       2. When clients can be interrupted: kubectl felix hibernate %[3]s -n %[4]s --wait
       3. Recreate each PVC for its volume, with the commands in the manual.
       4. kubectl felix wake %[3]s -n %[4]s`, VolumeManual, strings.Join(volumes, " "), b.Name, b.Namespace),
-		"if you deleted a PVC on purpose, delete its pod. The broker restarts empty, and shards that only it stored are lost")
+		"if you deleted a PVC on purpose, follow all four steps anyway and then run 'kubectl felix replace-volume POD', which moves the data first. "+
+			"If you delete its pod instead, the broker restarts empty, and shards that only it stored are lost")
 }
 
 // diagnoseMissingClaims replaces the diagnosis if stopped brokers have no PVCs, because the data may still exist on the
@@ -71,7 +72,7 @@ func (s *Snapshot) diagnoseMissingClaims(d *Diagnosis) {
 	d.Verdict, d.Summary = Stopped, fmt.Sprintf("%s/%s has stopped brokers whose PVCs were deleted: %s", b.Namespace, b.Name, strings.Join(missing, ", "))
 	d.Options = []string{
 		"if a volume still exists, recreate its PVC (" + VolumeManual + "), then run 'kubectl felix wake " + b.Name + "'",
-		"if it does not, its broker starts empty. If that affects a majority, restore a backup (docs/operations/backup-restore.md)",
+		"if it does not, its broker starts empty. If that affects a majority, promote a standby (docs/operations/mirroring.md) or restore a backup (docs/operations/backup-restore.md)",
 	}
 }
 
