@@ -27,6 +27,7 @@ const onAddedNodes = `{"tolerations":[{"key":"felix.local/added","operator":"Exi
 // TestReplaceEveryNode drains, deletes and erases the node of each broker, without waiting for Felix in between. The
 // last successor reuses the name of its predecessor.
 func TestReplaceEveryNode(t *testing.T) {
+	long(t) // TestDrainKeepsSoleCopies replaces one node in CI
 	mustHave(t, env.power, "E2E_POWER")
 	b := &broker{namespace: "felix-e2e-nodes", name: "main", stream: streamName}
 	nodes := []string{"n4", "n5", "n6", "n7", "n8"}
