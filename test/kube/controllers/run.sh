@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# suite: controllers waits 30 The operator against a real API server; the unit tests' coverage (FLOOR=80)
+# suite: controllers waits 30 The operator against a real API server; in the soak, the unit tests' coverage (FLOOR=80)
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
@@ -12,6 +12,9 @@ race=0
 [ -z "${FELIX_SOAK:-}" ] || race=1
 RACE=${RACE:-$race} hack/test.sh -tags controllers -count=1 -parallel 6 -timeout "${TIMEOUT:-25m}" "$@" ./test/kube/controllers/...
 RACE=0 hack/test.sh -tags controllers -count=1 "$@" ./test/kube/revert # its brokers are too slow with the race detector
+
+# `make test` has run the unit tests. Measuring their coverage compiles them again.
+[ -n "${FELIX_SOAK:-}" ] || exit 0
 # Coverage counters are very slow under the race detector, so the unit tests alone must reach the floor.
 FELIX_DEFERRED_TESTS='' RACE=0 hack/test.sh -short -count=1 -coverpkg=./controllers/... -coverprofile="$profile" ./controllers/...
 

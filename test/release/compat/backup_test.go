@@ -15,6 +15,9 @@ func TestBackups(t *testing.T) {
 		for name, restorer := range map[string]*build{"restored after upgrade": current, "restored before upgrade": released} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
+				if restorer == released {
+					soakUnlessNewest(t, released)
+				}
 				checkRestores(t, released, restorer)
 			})
 		}

@@ -32,6 +32,9 @@ func TestStoredData(t *testing.T) {
 		for name, signal := range map[string]syscall.Signal{"clean stop": syscall.SIGTERM, "kill -9": syscall.SIGKILL} {
 			t.Run("standalone/"+name, func(t *testing.T) {
 				t.Parallel()
+				if signal == syscall.SIGKILL {
+					soakUnlessNewest(t, released)
+				}
 				checkReopens(t, newStandalone(t, released), signal, map[string][]string{
 					"durable":  {"--shards", "3", "--retain-age", "168h", "--on-full", "CatchUp"},
 					"interval": {"--shards", "2", "--routing", "jump_hash", "--fsync", "Interval"},
@@ -39,6 +42,9 @@ func TestStoredData(t *testing.T) {
 			})
 			t.Run("cluster/"+name, func(t *testing.T) {
 				t.Parallel()
+				if signal == syscall.SIGTERM {
+					soakUnlessNewest(t, released)
+				}
 				checkReopens(t, newCluster(t, released, 3), signal, map[string][]string{
 					"quorum":  {"--shards", "3", "--durability", "Quorum"},
 					"durable": {"--shards", "3"},

@@ -60,6 +60,15 @@ func forEachMixedRelease(t *testing.T, test func(t *testing.T, released *build))
 	forEach(t, releases[len(releases)-count:], test)
 }
 
+// soakUnlessNewest skips a variant of a stored-data test in CI, except for the newest release. CI runs the test's other
+// variants with every release.
+func soakUnlessNewest(t *testing.T, released *build) {
+	t.Helper()
+	if released != releases[len(releases)-1] {
+		testkit.SoakOnly(t)
+	}
+}
+
 // forEachStatefulRelease is like forEachRelease, but omits the releases that store only records.
 func forEachStatefulRelease(t *testing.T, test func(t *testing.T, released *build)) {
 	t.Helper()
