@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
@@ -70,6 +71,10 @@ func clusterVerify(v *view) []cell {
 		return nowhere("a Durable shard has no replicas to compare")
 	}
 	return everywhere(func() {
+		if v.compacted {
+			// The groups of other rows have released tombstones. The leader and each follower remove them in separate rounds.
+			time.Sleep(4 * compactionInterval)
+		}
 		compared, retained := 0, 0
 		for _, group := range decode[[]admin.Verification](v, v.felix(v, v.node(), "cluster", "verify", "-o", "json"))[0] {
 			compared += int(group.Records)
