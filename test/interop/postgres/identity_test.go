@@ -37,7 +37,7 @@ func TestRollbackIsDetectedAfterNewAppends(t *testing.T) {
 		expectRecords(t, sub, uint64(i), payload)
 	}
 	rewound(t, d, 20, 400)
-	b.awaitProblem("has changed; restore")
+	b.awaitProblem("has changed; reconnect")
 	expectNoRecords(t, sub)
 	if _, err := b.publish("x"); err == nil {
 		t.Error("published")
@@ -200,7 +200,7 @@ func TestFailover(t *testing.T) {
 	for range 3 {
 		appendTo(t, r, "other")
 	}
-	b.awaitProblem("has changed; restore")
+	b.awaitProblem("has changed; reconnect")
 	expectNoRecords(t, sub)
 	_, err := b.publish("x")
 	if err == nil || errors.Is(err, client.ErrOutcomeUnknown) {
