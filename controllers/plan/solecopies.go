@@ -43,7 +43,8 @@ func (v *view) podsWithSoleCopies() (pods []string) {
 		}
 		// Only the mark on the PVC proves that an evacuation is complete.
 		unproven := b != nil && b.Cordoned && !c.Drained && v.guardsNodes
-		if !known || unproven || b != nil && v.hasSoleCopies(b) {
+		reported := b != nil && v.hasSoleCopies(b)
+		if !known || unproven || reported {
 			pods = append(pods, v.podName(ordinal))
 		}
 	}

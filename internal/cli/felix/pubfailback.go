@@ -78,7 +78,8 @@ func judgeFailback(r inputRecord, latest *client.ShardEvent, now time.Time) fail
 	// write wins even if the former source accepted a later one, because the destination was production.
 	afterFailover := seglog.MayHaveGap(r.origin.offset, latest.Offset)
 	written := latest.Metadata.Time
-	if afterFailover || written.After(r.origin.time) || written.Equal(r.origin.time) && latest.Offset > r.origin.offset {
+	laterInSameInstant := written.Equal(r.origin.time) && latest.Offset > r.origin.offset
+	if afterFailover || written.After(r.origin.time) || laterInSameInstant {
 		return failbackNewer
 	}
 	return failbackPublish
