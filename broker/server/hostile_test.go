@@ -235,6 +235,9 @@ func TestAuthTimeoutShrinksWhenCrowded(t *testing.T) {
 	const timeout = 10 * time.Second
 	h := start(t, func(c *Config) { c.MaxConnections, c.MaxConnectionsPerAddress, c.AuthTimeout = 8, 8, timeout })
 	early := h.dial()
+	// A dial can return before the broker has finished the handshake. Connections are then served in order, so the next
+	// one's authentication shows that the early one has its timeout.
+	testkit.Eventually(t, "the early connection is accepted", func() bool { return h.server.connLimiter.connections() == 1 })
 	h.dial().authed()
 	for range 3 {
 		h.dial()
@@ -249,7 +252,7 @@ func TestAuthTimeoutShrinksWhenCrowded(t *testing.T) {
 	// With equal timeouts the early connection would have been closed first.
 	select {
 	case <-early.conn.Context().Done():
-		t.Error("who came before was closed as well")
+		t.Error("the early connection after the late one has timed out: got closed, want open")
 	default:
 	}
 }
