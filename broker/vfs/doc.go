@@ -11,7 +11,9 @@
 //   - FS.SyncDir makes creations, renames and removals in one directory durable. It does
 //     not sync subdirectories or the directory's own entry in its parent (see
 //     MkdirAllSync).
-//   - FS.Rename replaces an existing target atomically.
+//   - FS.Rename replaces an existing target atomically. After a power loss, the file has its
+//     old name or its new one, even in another directory. That needs a journaling or
+//     copy-on-write file system.
 //   - Errors wrap the operating system's error numbers, so errors.Is works with
 //     syscall.ENOSPC and fs.ErrNotExist.
 //

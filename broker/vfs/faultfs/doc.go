@@ -25,8 +25,8 @@
 // Directories likewise have visible and durable entries. FS.SyncDir persists the entries of
 // one directory. Syncing a file or directory does not persist its own entry in its parent.
 // Drop reverts every creation, rename, link and removal since the last SyncDir. Random
-// reverts each independently, so any combination can survive. A rename within a directory
-// is atomic; a rename between directories is two operations.
+// reverts each independently, so any combination can survive. A rename is atomic. A rename
+// between directories becomes durable when either directory is synced.
 //
 // # Failed syncs
 //

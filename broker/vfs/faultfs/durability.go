@@ -56,6 +56,23 @@ func (n *node) sync() {
 	clear(n.dirty)
 }
 
+// persistOldestChange makes a directory's oldest pending change durable. For a rename between directories, it also
+// persists the other directory's changes up to the other half, as a journal does.
+func (n *node) persistOldestChange() {
+	change := n.pending[0]
+	n.pending = n.pending[1:]
+	change.entries.applyTo(n.durable)
+	if change.move == nil {
+		return
+	}
+	isOtherHalf := func(c dirChange) bool { return c.move == change.move }
+	for _, dir := range []*node{change.move.from, change.move.to} {
+		for slices.ContainsFunc(dir.pending, isOtherHalf) {
+			dir.persistOldestChange()
+		}
+	}
+}
+
 // dirtySectors returns the dirty sectors in ascending order, so that a seed gives reproducible results.
 func (n *node) dirtySectors() []int64 { return slices.Sorted(maps.Keys(n.dirty)) }
 
@@ -89,7 +106,7 @@ func (f *FS) CrashImage(p Policy, seed uint64) *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	image := New(seed)
-	c := crashImager{policy: p, rng: newRand(seed), images: map[*node]*node{}}
+	c := crashImager{policy: p, rng: newRand(seed), images: map[*node]*node{}, moves: map[*move]bool{}}
 	image.root = c.image(f.root)
 	return image
 }
@@ -98,9 +115,20 @@ type crashImager struct {
 	policy Policy
 	rng    *rand.Rand
 	images map[*node]*node // maps nodes to their images, which preserves hard links
+	moves  map[*move]bool  // whether each rename between directories survives
 }
 
 func (c *crashImager) survives() bool { return c.rng.IntN(2) == 0 }
+
+func (c *crashImager) changeSurvives(change dirChange) bool {
+	if change.move == nil {
+		return c.survives()
+	}
+	if _, decided := c.moves[change.move]; !decided {
+		c.moves[change.move] = c.survives()
+	}
+	return c.moves[change.move]
+}
 
 func (c *crashImager) image(n *node) *node {
 	if out, ok := c.images[n]; ok {
@@ -129,16 +157,9 @@ func (c *crashImager) survivingEntries(n *node) map[string]*node {
 		return n.names
 	case Random:
 		surviving := maps.Clone(n.durable)
-		for _, s := range n.pending {
-			if !c.survives() {
-				continue
-			}
-			for name, to := range s {
-				if to == nil {
-					delete(surviving, name)
-				} else {
-					surviving[name] = to
-				}
+		for _, change := range n.pending {
+			if c.changeSurvives(change) {
+				change.entries.applyTo(surviving)
 			}
 		}
 		return surviving

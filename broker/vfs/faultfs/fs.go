@@ -2,7 +2,6 @@ package faultfs
 
 import (
 	"io/fs"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -114,7 +113,7 @@ func (f *FS) OpenFile(name string, flag int, _ fs.FileMode) (vfs.File, error) {
 		return nil, pathErr(OpOpen, name, syscall.ENOENT)
 	case !ok:
 		n = &node{dirty: map[int64]struct{}{}}
-		dir.applyChange(dirChange{base: n})
+		dir.applyChange(nameChanges{base: n})
 	}
 	if flag&os.O_TRUNC != 0 && writable {
 		n.truncate(0)
@@ -147,12 +146,13 @@ func (f *FS) Rename(oldName, newName string) error {
 	}
 	if from == to {
 		if oldBase != newBase {
-			from.applyChange(dirChange{oldBase: nil, newBase: n})
+			from.applyChange(nameChanges{oldBase: nil, newBase: n})
 		}
 		return nil
 	}
-	to.applyChange(dirChange{newBase: n})
-	from.applyChange(dirChange{oldBase: nil})
+	m := &move{from: from, to: to}
+	to.apply(dirChange{entries: nameChanges{newBase: n}, move: m})
+	from.apply(dirChange{entries: nameChanges{oldBase: nil}, move: m})
 	return nil
 }
 
@@ -174,7 +174,7 @@ func (f *FS) Remove(name string) error {
 	if n.isDir && len(n.names) > 0 {
 		return pathErr(OpRemove, name, syscall.ENOTEMPTY)
 	}
-	dir.applyChange(dirChange{base: nil})
+	dir.applyChange(nameChanges{base: nil})
 	return nil
 }
 
@@ -199,7 +199,7 @@ func (f *FS) Link(oldName, newName string) error {
 	if err != nil {
 		return pathErr(OpLink, newName, err)
 	}
-	dir.applyChange(dirChange{base: n})
+	dir.applyChange(nameChanges{base: n})
 	return nil
 }
 
@@ -215,7 +215,7 @@ func (f *FS) MkdirAll(name string, _ fs.FileMode) error {
 		next, ok := n.names[part]
 		if !ok {
 			next = newDir()
-			n.applyChange(dirChange{part: next})
+			n.applyChange(nameChanges{part: next})
 		}
 		if !next.isDir {
 			return pathErr(OpMkdir, name, syscall.ENOTDIR)
@@ -278,9 +278,10 @@ func (f *FS) SyncDir(name string) error {
 	if err != nil {
 		return pathErr(OpSyncDir, name, err)
 	}
-	clear(n.durable)
-	maps.Copy(n.durable, n.names)
-	n.pending = nil
+	for len(n.pending) > 0 {
+		n.persistOldestChange()
+	}
+	n.pending = nil // releases the removed files
 	return nil
 }
 

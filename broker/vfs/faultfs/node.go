@@ -25,21 +25,36 @@ type node struct {
 }
 
 // dirChange is one atomic change to a directory's entries.
-type dirChange map[string]*node // a nil node removes the name
+type dirChange struct {
+	entries nameChanges
+	move    *move // set if the change is one half of a rename between directories
+}
+
+// nameChanges maps names to their new nodes. A nil node removes the name.
+type nameChanges map[string]*node
+
+func (e nameChanges) applyTo(dir map[string]*node) {
+	for name, to := range e {
+		if to == nil {
+			delete(dir, name)
+		} else {
+			dir[name] = to
+		}
+	}
+}
+
+// move joins the two halves of a rename between directories. Both halves are pending, or neither is.
+type move struct{ from, to *node }
 
 func newDir() *node {
 	return &node{isDir: true, names: map[string]*node{}, durable: map[string]*node{}}
 }
 
-func (n *node) applyChange(s dirChange) {
-	for name, to := range s {
-		if to == nil {
-			delete(n.names, name)
-		} else {
-			n.names[name] = to
-		}
-	}
-	n.pending = append(n.pending, s)
+func (n *node) applyChange(e nameChanges) { n.apply(dirChange{entries: e}) }
+
+func (n *node) apply(c dirChange) {
+	c.entries.applyTo(n.names)
+	n.pending = append(n.pending, c)
 }
 
 type fileInfo struct {

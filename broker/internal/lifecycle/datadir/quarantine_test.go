@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -69,6 +70,37 @@ func TestQuarantine(t *testing.T) {
 				t.Errorf("quarantined instances with records: %q, %v", kept, err)
 			}
 		})
+	}
+}
+
+func TestQuarantineSurvivesPowerLoss(t *testing.T) {
+	const dir, instance = "/data", "0123456789abcdef"
+	log := slog.New(slog.DiscardHandler)
+	for _, op := range []faultfs.Op{faultfs.OpRename, faultfs.OpSyncDir} {
+		for step, finished := 0, false; !finished; step++ {
+			disk := faultfs.New(1)
+			for _, name := range instanceData {
+				testkit.Must(t, vfs.MkdirAllSync(disk, filepath.Join(dir, name), 0o700))
+				testkit.Must(t, vfs.WriteFileAtomic(disk, filepath.Join(dir, name, "file"), []byte(name), 0o600))
+			}
+			testkit.Must(t, vfs.WriteFileAtomic(disk, filepath.Join(dir, InstanceFile), []byte(instance), 0o600))
+			testkit.Must(t, MarkRemoved(disk, dir))
+			disk.Inject(faultfs.Fault{Op: op, Skip: step, Times: -1})
+			finished = Quarantine(disk, dir, log) == nil
+
+			for seed := range uint64(20) {
+				image := disk.CrashImage(faultfs.Random, seed)
+				testkit.Must(t, Quarantine(image, dir, log))
+				for _, name := range append([]string{InstanceFile}, instanceData...) {
+					_, left := image.Stat(filepath.Join(dir, name))
+					_, moved := image.Stat(filepath.Join(dir, QuarantineDir, instance, name))
+					if left == nil || moved != nil {
+						t.Fatalf("find %s after a power loss at %s %d, seed %d: got %v in the data directory and %v in the quarantine, want it in the quarantine only",
+							name, op, step, seed, left, moved)
+					}
+				}
+			}
+		}
 	}
 }
 
