@@ -103,7 +103,11 @@ func (g *publishGate) findEarlierDuplicates(ctx context.Context, st *stream.Stre
 	requests.SetLimit(idLookupConcurrency)
 	for _, lookup := range lookups {
 		requests.Go(func() (err error) {
-			if lookup.known, err = g.svc.KeyRouting.FindMessageIDs(ctx, st, lookup.shard, lookup.ids); err != nil {
+			lookup.known, err = g.svc.KeyRouting.FindMessageIDs(ctx, st, lookup.shard, lookup.ids)
+			if errors.Is(err, ErrShardLost) {
+				return lostIDsError(lookup.shard)
+			}
+			if err != nil {
 				if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 					g.beginOutage(st, lookup.shard)
 				}

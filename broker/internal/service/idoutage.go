@@ -15,6 +15,15 @@ import (
 // idOutageIdle is how long a shard is probed after the last publish that needed it.
 const idOutageIdle = time.Minute
 
+// ErrShardLost is the result of KeyRouting.FindMessageIDs for a shard whose only copy is lost.
+var ErrShardLost = errors.New("the shard is lost")
+
+// lostIDsError is retriable, because the shard can return, and is no longer asked after idLookupWindow.
+func lostIDsError(shard uint32) *stream.Error {
+	return notWrittenError(stream.ReasonNotReady, fmt.Sprintf("shard %d is lost, and may have the message IDs of a key that has moved: "+
+		"start its broker on the old volume, retry two days after the shards were added, or publish without an ID and risk a duplicate", shard))
+}
+
 func earlierShardError(shard uint32) *stream.Error {
 	return notWrittenError(stream.ReasonNotReady, fmt.Sprintf("shard %d is unavailable, and may have the message IDs of a key that has moved", shard))
 }

@@ -12,7 +12,8 @@ import (
 type KeyRouting interface {
 	// ClearRouted stores in the catalog that the stream is no longer Routed.
 	ClearRouted(context.Context, *stream.Stream) error
-	// FindMessageIDs asks a shard, on any broker, for message IDs. It retries until the context ends.
+	// FindMessageIDs asks a shard, on any broker, for message IDs. It retries until the context ends, unless it returns
+	// ErrShardLost.
 	FindMessageIDs(ctx context.Context, st *stream.Stream, shard uint32, ids [][]byte) (stream.KnownIDs, error)
 	// FindLiveKey asks a shard, on any broker, for one of the keys whose newest record there is not a tombstone. It
 	// retries until the context ends.

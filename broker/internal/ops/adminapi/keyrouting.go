@@ -6,6 +6,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/metadata"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 )
 
@@ -22,8 +23,11 @@ func (a Streams) entryOf(st *stream.Stream) (*catalog.Entry, error) {
 // FindMessageIDs implements service.KeyRouting.
 func (a Streams) FindMessageIDs(ctx context.Context, st *stream.Stream, shard uint32, ids [][]byte) (stream.KnownIDs, error) {
 	e, err := a.entryOf(st)
-	if err != nil || a.Peers != nil && a.Peers.Cluster.State().ShardLost(e, shard) {
+	if err != nil {
 		return stream.KnownIDs{}, err
+	}
+	if a.Peers != nil && a.Peers.Cluster.State().ShardLost(e, shard) { // the shard can return with a record of these IDs
+		return stream.KnownIDs{}, service.ErrShardLost
 	}
 	return callShard(ctx, a, methodIDs, idsRequest{logRequest{Name: admin.Name(st.Name), Incarnation: st.Incarnation, Shard: shard}, ids})
 }
