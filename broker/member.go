@@ -137,7 +137,7 @@ func (m *member) open(ctx context.Context) error {
 		DeleteQuarantined: m.deleteQuarantined,
 	})
 	b.api.DefaultDurability = catalog.Durability(b.cfg.Cluster.DefaultDurability)
-	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster}
+	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster, Log: b.log}
 	b.api.Peers.Register(b.streams)
 	m.followers = followers.New(followers.Config{
 		Self: m.self.Node, Peers: m.peers, Cluster: m.cluster, Replica: m.replicas.Replica, Leaving: b.leaving.Load,

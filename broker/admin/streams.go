@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 )
 
@@ -210,7 +211,7 @@ func (s *Server) updateStream(w http.ResponseWriter, r *http.Request, p Principa
 	if err != nil {
 		return err
 	}
-	st.Warnings = append(discardWarnings(&before, &st), growthWarnings(&before, &st)...)
+	st.Warnings = slices.Concat(st.Warnings, discardWarnings(&before, &st), growthWarnings(&before, &st))
 	writeEntry(w, http.StatusOK, st)
 	return nil
 }

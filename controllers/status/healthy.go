@@ -59,7 +59,7 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 	// Check lost streams and the budget last, so that these lasting states do not hide an ongoing failure.
 	case len(o.Cluster.LostStreams) > 0:
 		return stateFalse(v1alpha1.ReasonShardsLost, abridgeNames(o.Cluster.LostStreams)+
-			": Durable shards were lost with a broker's volume; before you delete these streams, run 'kubectl felix recover', because the old volume, a standby or a backup may have their records")
+			": Durable shards were lost with a broker's volume; before you delete these streams, add shards to them or fail over, run 'kubectl felix recover', because the old volume, a standby or a backup may have their records")
 	// This reason therefore implies that the brokers themselves are healthy.
 	case o.Drains.lacksGuard():
 		return budgetNotApplied(b, o.Drains)

@@ -130,7 +130,12 @@ func (a *app) cacheDrop() *cobra.Command {
 	}
 	ifExists := cmd.Flags().Bool("if-exists", false, "succeed if the cache does not exist")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.withCacheAdmin(cmd, args[0], func(ctx context.Context, q adminClient, name admin.CacheName) error {
+		return a.withCacheAdmin(cmd, args[0], func(_ context.Context, q adminClient, name admin.CacheName) error {
+			if err := a.warnBeforeDeletion(cmd.Context(), q, name.EntryName()); err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), adminTimeout)
+			defer cancel()
 			err := q.DeleteCache(ctx, name, admin.StreamCondition{})
 			if *ifExists && errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
 				return nil

@@ -153,8 +153,14 @@ increase. The name, durability and routing are immutable.`,
 		if !s.anyChanged() {
 			return usagef("specify at least one setting to update")
 		}
-		return a.withStream(cmd, args[0], func(ctx context.Context, q adminClient, before admin.Stream) error {
-			after, err := q.UpdateStream(ctx, before.Spec.Name, s.updateRequest(before.Spec))
+		return a.withStream(cmd, args[0], func(_ context.Context, q adminClient, before admin.Stream) error {
+			change := s.updateRequest(before.Spec)
+			if err := a.warnBeforeUpdate(cmd.Context(), &before, &change); err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), adminTimeout)
+			defer cancel()
+			after, err := q.UpdateStream(ctx, before.Spec.Name, change)
 			if err != nil {
 				return err
 			}
@@ -208,6 +214,9 @@ stream created later with the same name is a new stream and rejects the old offs
 					return err
 				}
 				names = append(names, name)
+			}
+			if err := a.warnBeforeDeletion(ctx, q, names...); err != nil {
+				return err
 			}
 			for _, name := range names {
 				ctx, cancel := context.WithTimeout(ctx, adminTimeout)

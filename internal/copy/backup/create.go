@@ -11,7 +11,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/copy/adminretry"
-	"felix.dev/felix/internal/rules/oldbroker"
+	"felix.dev/felix/internal/copy/lostshard"
 	"felix.dev/felix/internal/text/usertext"
 )
 
@@ -102,7 +102,7 @@ func checkStreams(streams []admin.Stream, exclude []admin.Name) error {
 		if st.Restore.Pending {
 			return fmt.Errorf("the restore of stream %s is incomplete; finish it, delete the stream or use --exclude", st.Spec.Name)
 		}
-		if slices.ContainsFunc(st.Shards, isLost) {
+		if len(lostshard.Of(st)) > 0 {
 			lost = append(lost, "--exclude "+st.Spec.String())
 		}
 	}
@@ -111,11 +111,6 @@ func checkStreams(streams []admin.Stream, exclude []admin.Name) error {
 			strings.Join(lost, " "), usertext.SurvivingCopies)
 	}
 	return nil
-}
-
-// isLost reports whether a shard's only copy was lost with its volume.
-func isLost(shard admin.Shard) bool {
-	return shard.Reason == admin.ReasonShardLost || oldbroker.LostShard(shard.Error)
 }
 
 // commit completes the backup by writing its manifest, after checking that the chunks exist and the lease is valid.

@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/copy/lostshard"
 	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/text/term"
 )
@@ -73,6 +74,7 @@ func (m *Mirror) PreviewForce(ctx context.Context, names ...admin.Name) ([]Plan,
 		switch plans[i].Fence = (p.needsFence() || p.failoverLeftStranger()) && !m.KeepSource; {
 		case plans[i].Fence:
 			plans[i].Effects = append(plans[i].Effects, "the source becomes read-only and retains its records; for a drill, use 'felix mirror drill start'")
+			plans[i].Effects = withLostShards(plans[i].Effects, p.src, "the source", "its demotion")
 		case m.KeepSource && dst.Mirror.Standby, p.src != nil && !p.src.Mirror.Standby && dst.Mirror.Standby:
 			plans[i].Effects = append(plans[i].Effects, "the source is not made read-only")
 		case source.streams == nil && !m.KeepSource:
@@ -195,8 +197,17 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 	if p.dst.Mirror.Demoted {
 		add("it was demoted, and its successor in the other cluster may accept writes")
 	}
-	if reachable && logShards(p.dst) > 0 && decide(p).copies {
+	lostShards := len(lostshard.Of(p.src)) > 0 || len(lostshard.Of(p.dst)) > 0
+	if canSwitch := reachable && !lostShards && decide(p).copies; canSwitch && logShards(p.dst) > 0 {
 		add("the source responds, so a promotion without --force would lose nothing")
+	}
+	return withLostShards(effects, p.dst, "the target", "the promotion")
+}
+
+// withLostShards appends a warning to effects if st has lost shards.
+func withLostShards(effects []string, st *admin.Stream, side, change string) []string {
+	if warning := lostshard.Warning(st, side, change); warning != "" {
+		return append(effects, warning)
 	}
 	return effects
 }

@@ -103,6 +103,7 @@ func resyncEffects(p pair) []string {
 		return nil
 	}
 	effects := []string{fmt.Sprintf("the target's stream is deleted with its consumer groups and %s; the source has %s", contents(p.dst), contents(p.src))}
+	effects = withLostShards(effects, p.dst, "the target", "the deletion")
 	switch role := p.dst.Mirror; {
 	case !p.isRelated():
 		effects = append(effects, "the source is another stream than the one that was copied, so the target's records exist nowhere else")

@@ -203,6 +203,7 @@ func (r Runbook) StartDrill(ctx context.Context) error {
 		}
 		if plans[i].Apply = func(ctx context.Context) error { return wrap(operation, r.startDrill(ctx, p, copyRevocations)) }; !isDrill(p.dst) {
 			plans[i].Effects = []string{"it stops protecting production, and the end of the drill discards what you write to it"}
+			plans[i].Effects = withLostShards(plans[i].Effects, p.dst, "the target", "the promotion")
 		}
 	}
 	return r.apply(ctx, names, plans, drillWarning, "accepts writes in this cluster for a drill")

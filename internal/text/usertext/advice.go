@@ -5,4 +5,9 @@ package usertext
 const SurvivingCopies = "if the volume still exists, start its broker on it or read it with 'felix export'; " +
 	"otherwise check for a standby with 'felix mirror status', " +
 	"or restore a backup beside the stream with 'felix backup restore --as'. " +
-	"Delete the stream last, because that also deletes its other shards (see docs/operations/troubleshooting.md#before-you-delete-a-stream)"
+	"Delete the stream last, because that also deletes its other shards. A lost shard cannot return after a deletion, a forced promotion or added shards " +
+	"(see docs/operations/troubleshooting.md#before-you-delete-a-stream)"
+
+// ExportLostShards is the advice for lost shards that can no longer return.
+const ExportLostShards = "keep their volume if it still exists, and save their records with 'felix export --data DIRECTORY STREAM' " +
+	"(see docs/operations/returning-volume.md#changes-that-prevent-a-return)"

@@ -165,8 +165,8 @@ func (s *Service) warnAboutMissing(dirs []datadir.Identity) {
 	}
 	if streams.Count > 0 {
 		s.Env.Log.Warn("Durable shards of this broker are on an earlier data directory and are unavailable. If a mount is missing, "+
-			"stop the broker and start it on that directory itself, not on a snapshot. Delete these streams only if that directory, a standby and a backup cannot help; "+
-			"see docs/operations/returning-volume.md", "streams", streams.String(), "data_dir", s.Env.DataDir)
+			"stop the broker and start it on that directory itself, not on a snapshot. Delete these streams only if that directory, a standby and a backup cannot help. "+
+			"The shards cannot return after a deletion, a forced promotion or added shards; see docs/operations/returning-volume.md", "streams", streams.String(), "data_dir", s.Env.DataDir)
 	}
 }
 

@@ -70,13 +70,14 @@ func (a Streams) resize(ctx context.Context, e *catalog.Entry, requested catalog
 	if err != nil {
 		return nil, err
 	}
+	if change.Shards == nil || *change.Shards <= e.Spec.Shards {
+		return a.Registry.Update(ctx, e.Spec.Name, change)
+	}
+	a.logAbandonedShards(e, "added shards")
 	if a.sealsAddition(e, change) {
 		return a.addSealed(ctx, e, requested, change)
 	}
-	if change.Shards != nil && *change.Shards > e.Spec.Shards {
-		return a.addShards(ctx, e, change)
-	}
-	return a.Registry.Update(ctx, e.Spec.Name, change)
+	return a.addShards(ctx, e, change)
 }
 
 // mayRemoveRecords reports whether a change has a setting that admitResize checks.

@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"sync"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (
@@ -93,6 +95,8 @@ func (c *completion) run(ctx context.Context, a Streams, seen *catalog.Entry, or
 	switch {
 	case err != nil || e == nil || e.Deleting || e.Incarnation != seen.Incarnation || e.Epochs.Ended != seen.Epochs.Ended:
 		return err
+	case e.Epochs.Adding != nil && len(a.lostShards(e)) > 0:
+		return a.cancelAddition(ctx, e)
 	case e.Epochs.Sealing:
 		return a.resumeAddition(ctx, e)
 	case orphaned:
@@ -112,6 +116,19 @@ func (c *completion) run(ctx context.Context, a Streams, seen *catalog.Entry, or
 		c.retryAt = time.Now().Add(resealDelay)
 	}
 	return err
+}
+
+// cancelAddition discards the pending addition of a stream with a lost shard. That shard could not return afterwards, and
+// the addition may have been requested before the loss. It cannot stay pending either, because it would block the demotion
+// that a failover needs.
+func (a Streams) cancelAddition(ctx context.Context, e *catalog.Entry) error {
+	if e.Epochs.Sealing { // a request that is still in progress ends the epoch first
+		if err := sleep.For(ctx, fenceTimeout); err != nil {
+			return err
+		}
+	}
+	return a.abandon(ctx, e, catalog.EndEpoch, fmt.Errorf("the increase to %d shards was cancelled, because the lost shards %v could not return after it; "+
+		"repeat the update once they have returned, or once you know that their volume is gone", e.Epochs.PendingShards(), a.lostShards(e)))
 }
 
 func hasOrphanedSeal(s *registry.Stream) bool {

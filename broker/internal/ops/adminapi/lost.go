@@ -1,9 +1,12 @@
 package adminapi
 
 import (
+	"fmt"
+
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // maxLostStreams limits the number of streams with lost shards that a cluster status lists. The rest are omitted.
@@ -22,6 +25,49 @@ func lostStreams(st *catalog.State) (names []string) {
 		}
 	}
 	return names
+}
+
+// lostShards returns the shards whose only copy is lost. e may be nil.
+func (a Streams) lostShards(e *catalog.Entry) (shards []uint32) {
+	if a.Peers == nil || e == nil {
+		return nil
+	}
+	st := a.Peers.Cluster.State()
+	for shard := range e.Spec.Shards {
+		if st.ShardLost(e, shard) {
+			shards = append(shards, shard)
+		}
+	}
+	return shards
+}
+
+// logAbandonedShards warns before a change after which a stream's lost shards cannot return. Such a change is not
+// refused, because it is also the way to continue when the volume is permanently lost.
+func (a Streams) logAbandonedShards(e *catalog.Entry, change string) {
+	if lost := a.lostShards(e); len(lost) > 0 {
+		a.Peers.Log.Warn("a stream is about to be changed so that its lost shards cannot return; "+usertext.ExportLostShards,
+			"stream", e.Spec.Name.String(), "shards", lost, "change", change)
+	}
+}
+
+// abandonedShardWarnings returns the warning for an update that has added shards. before may be nil.
+func (a Streams) abandonedShardWarnings(before, after *catalog.Entry) []string {
+	if before == nil || after.Spec.Shards <= before.Spec.Shards {
+		return nil
+	}
+	if lost := a.lostShards(before); len(lost) > 0 {
+		return []string{fmt.Sprintf("the lost shards %v can no longer return; %s", lost, usertext.ExportLostShards)}
+	}
+	return nil
+}
+
+// repeatCaution ends the error of an addition that an unavailable shard prevents. A caller such as the operator repeats
+// the request unattended, so this is the last message before it can succeed without that shard.
+func (a Streams) repeatCaution(e *catalog.Entry) string {
+	if a.Peers == nil || e.Spec.Durability != catalog.Durable {
+		return ""
+	}
+	return "; withdraw the request before you replace that broker's volume, because a lost shard cannot return after shards are added"
 }
 
 // markLost sets the error of each shard whose only copy is lost.

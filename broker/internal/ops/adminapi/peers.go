@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,6 +29,7 @@ type Peers struct {
 	Node      string
 	Transport *peer.Transport
 	Cluster   *cluster.Cluster
+	Log       *slog.Logger
 
 	logWaits atomic.Int32 // forwarded requests that wait for records
 

@@ -288,6 +288,9 @@ func (a Backups) stepCatalog(ctx context.Context, e *catalog.Entry, step catalog
 	if step.Spec != nil {
 		change.Shards = &step.Spec.Shards
 	}
+	if changesRole := step.Action == catalog.BeginPromotion || step.Action == catalog.Demote; changesRole && step.Epoch == e.Mirror.Epoch {
+		a.logAbandonedShards(e, "promotion or demotion")
+	}
 	s, err := a.Registry.Update(ctx, e.Spec.Name, change)
 	return s, adminError(err)
 }

@@ -110,7 +110,7 @@ func (a Streams) sealAll(ctx context.Context, e *catalog.Entry, epoch uint32) ([
 		resp, err := callShard(ctx, a, methodSeal, sealRequest{shard, epoch})
 		switch {
 		case err != nil && epoch == 0:
-			return unavailableError("cannot add shards to stream %s while shard %d accepts no writes: %v", e.Spec.Name, shard.Shard, err)
+			return unavailableError("cannot add shards to stream %s while shard %d accepts no writes: %v%s", e.Spec.Name, shard.Shard, err, a.repeatCaution(e))
 		case err != nil:
 			return pendingError("shards will be added to stream %s in the background once shard %d accepts writes: %v", e.Spec.Name, shard.Shard, err)
 		case resp.HasState:

@@ -133,11 +133,14 @@ func (a Streams) UpdateStream(ctx context.Context, name admin.Name, change admin
 	if err := a.requireCatalog(); err != nil {
 		return admin.Stream{}, err
 	}
+	before := a.Registry.Stored(name.CatalogName())
 	v, err := a.update(ctx, name.CatalogName(), change.CatalogChange())
 	if err != nil {
 		return admin.Stream{}, adminError(err)
 	}
-	return a.updatedView(ctx, v), nil
+	out := a.updatedView(ctx, v)
+	out.Warnings = a.abandonedShardWarnings(before, v.Entry)
+	return out, nil
 }
 
 // updatedView is like view, but waits up to openWait for other brokers to open added shards or elect their leaders.
@@ -166,11 +169,18 @@ func (a Streams) DeleteStreamIf(ctx context.Context, name admin.Name, only admin
 	if err := a.requireCatalog(); err != nil {
 		return err
 	}
-	err := a.Registry.Delete(ctx, name.CatalogName(), only.CatalogCondition())
+	err := a.delete(ctx, name.CatalogName(), only.CatalogCondition())
 	if e, ok := errors.AsType[*stream.Error](err); ok && e.Reason == stream.ReasonOwnerUnavailable {
 		return pendingError("%s", e.Message)
 	}
 	return adminError(err)
+}
+
+func (a Streams) delete(ctx context.Context, name catalog.Name, only catalog.Condition) error {
+	if e := a.Registry.Stored(name); e != nil && only.Holds(e) == nil {
+		a.logAbandonedShards(e, "deletion")
+	}
+	return a.Registry.Delete(ctx, name, only)
 }
 
 // streamView describes a stream from the state of this broker alone.

@@ -66,7 +66,7 @@ func (t Topics) CheckUpdate(ctx context.Context, e *catalog.Entry, change catalo
 
 // Delete removes a stream and its records.
 func (t Topics) Delete(ctx context.Context, name catalog.Name, only catalog.Condition) error {
-	return topicsError(t.API.Registry.Delete(ctx, name, only))
+	return topicsError(t.API.delete(ctx, name, only))
 }
 
 // topicsError converts an admin error to a *stream.Error, because the client listeners do not import package admin.

@@ -51,7 +51,8 @@ func (s *Snapshot) keepVolumeAdvice(pods ...string) string {
 // lostStreamAdvice returns the options for streams that have lost Durable shards. Deleting a stream comes last, because
 // that also deletes its other shards and the old copies that moves have left.
 func (s *Snapshot) lostStreamAdvice() []string {
-	options := []string{"if the old volume still exists, for example as a Released PersistentVolume, keep it: its shards can return (docs/operations/returning-volume.md), or you can save them with 'felix export'"}
+	options := []string{"if the old volume still exists, for example as a Released PersistentVolume, keep it: its shards can return (docs/operations/returning-volume.md), or you can save them with 'felix export'. " +
+		"They cannot return after you delete their stream, add shards to it or promote it by force"}
 	for i := range s.Cluster.Brokers {
 		if m := &s.Cluster.Brokers[i]; oldCopies(m) > 0 {
 			options = append(options, fmt.Sprintf("%s has old copies of %d moved shards, which may include the lost ones: save them with 'felix export' (docs/guides/cluster.md#old-copies-of-durable-shards)",

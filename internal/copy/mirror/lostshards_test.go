@@ -1,0 +1,54 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
+)
+
+func TestPreviewsNameLostShardsThatCannotReturn(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3)
+		regionOf := func(n *simcluster.Node) *region {
+			r := &region{Node: n, t: t, api: n.Admin()}
+			r.api.HTTP.Transport = &http.Transport{DialContext: c.Net.Host(simcluster.ClientHost).DialContext}
+			t.Cleanup(r.api.HTTP.CloseIdleConnections)
+			return r
+		}
+		replaced := c.Nodes()[2]
+		east, west := regionOf(c.Nodes()[0]), regionOf(c.AddStandalone("west").Start())
+		inbound := nameOf("inbound")
+		east.create(admin.StreamSpec{Name: ordersName, Durability: "Durable", Shards: 3})
+		west.create(admin.StreamSpec{Name: inbound, Shards: 3})
+		testkit.Retry(t, "the standbys are created", time.Second, func(ctx context.Context) error {
+			return errors.Join(west.mirrorOf(east).Resync(ctx, ordersName), east.mirrorOf(west).Resync(ctx, inbound))
+		})
+		replaced.ReplaceVolume()
+		replaced.Start()
+		c.AwaitInSync()
+
+		wantEffect := func(operation string, plan Plan, want string) {
+			t.Helper()
+			got := strings.Join(plan.Effects, "\n")
+			if !strings.Contains(got, want) || !strings.Contains(got, "felix export") || strings.Contains(got, "would lose nothing") {
+				t.Errorf("preview %s: got\n%s\nwant %q with 'felix export', and no advice to switch", operation, got, want)
+			}
+		}
+		plans, err := west.mirrorOf(east).PreviewForce(t.Context(), ordersName)
+		testkit.Must(t, err)
+		wantEffect("a failover from lost shards", plans[0], "of the source cannot return after its demotion")
+		plans, err = east.mirrorOf(west).PreviewForce(t.Context(), inbound)
+		testkit.Must(t, err)
+		wantEffect("a failover to lost shards", plans[0], "of the target cannot return after the promotion")
+		plan, err := east.mirrorOf(west).PreviewResync(t.Context(), inbound)
+		testkit.Must(t, err)
+		wantEffect("a resync", plan, "of the target cannot return after the deletion")
+	})
+}
