@@ -35,7 +35,8 @@ func (e *WentBackError) Error() string {
 	if e.Other {
 		return fmt.Sprintf("pglog: database stream %q was rolled back or replaced: offsets below %d were already served, "+
 			"but the record at offset %d has changed; reconnect the original database, or a standby or backup of it that has those records; "+
-			"otherwise delete and recreate the Felix stream, which leaves the rows in the database", e.Stream, e.Seen, e.Seen-1)
+			"otherwise note the positions of its consumer groups and its commit values, and then delete and recreate the Felix stream, "+
+			"which removes those and leaves the rows in the database", e.Stream, e.Seen, e.Seen-1)
 	}
 	return fmt.Sprintf("pglog: database stream %q was rolled back: offsets below %d were already served, "+
 		"but its next offset is %d; run %s to resume after the served offsets",

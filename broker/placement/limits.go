@@ -84,6 +84,8 @@ var obstacleTexts = map[LimitKind]string{
 	LimitUnfinalized:  "cannot be rebalanced until the upgrade is finalized",
 }
 
+const cacheManual = " (see docs/guides/caches.md#changing-the-shards-or-durability)"
+
 // trafficLimits explains why a broker remains overloaded. settled is false if later plans may still help.
 func (p *planner) trafficLimits(s *scale, node string, settled bool) (out []Limit) {
 	add := func(kind LimitKind, cause string) {
@@ -92,9 +94,9 @@ func (p *planner) trafficLimits(s *scale, node string, settled bool) (out []Limi
 	if items := s.items[node]; len(items) > 0 && float64(items[0].weight) > acceptedRatio*s.mean {
 		remedy := "add shards to the stream or spread its keys"
 		if items[0].group != nil {
-			remedy = "add groups, then add shards to its streams or recreate its caches with more shards"
+			remedy = "add groups, then add shards to its streams or copy its caches to new ones with more shards" + cacheManual
 		} else if items[0].shard.entry.Spec.Name.IsCache() { // a cache's shard count is fixed
-			remedy = "spread the requests over more keys, or recreate the cache with more shards"
+			remedy = "spread the requests over more keys, or copy the cache to a new one with more shards" + cacheManual
 		}
 		add(LimitHotShard, fmt.Sprintf("%s alone has %s/s, so more brokers cannot help: %s", items[0], formatBytes(items[0].weight), remedy))
 	}

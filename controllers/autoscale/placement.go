@@ -24,7 +24,7 @@ type Limit struct {
 
 // trafficLimits lists the limits that keep traffic on a broker however many brokers are added, most specific first.
 var trafficLimits = []struct{ kind, cause string }{
-	{admin.LimitHotShard, "one shard or group has most of its traffic; spread its keys, or give the stream or cache more shards"},
+	{admin.LimitHotShard, "one shard or group has most of its traffic; spread its keys, add shards to the stream, or copy the cache to a new one with more shards"},
 	{admin.LimitMemoryShards, "its traffic is on Memory shards, which move only on request"},
 	{admin.LimitPins, "its shards or leaders are pinned; unpin them"},
 	{admin.LimitUnfinalized, "Durable shards are not rebalanced until the upgrade is finalized"},

@@ -174,7 +174,7 @@ func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) (
 
 func commitStateError(e *catalog.Entry, shard uint32) error {
 	return fatalError(admin.CodeRefused, "cannot add shards to stream %s: shard %d holds commit state, which would not move with its entities; "+
-		"delete its state keys first, or create another stream", e.Spec.Name, shard)
+		"copy the records and state to a stream with more shards, or save the state with 'felix backup create' and delete its keys", e.Spec.Name, shard)
 }
 
 func (a Streams) unfenceAll(ctx context.Context, e *catalog.Entry, count uint32) {

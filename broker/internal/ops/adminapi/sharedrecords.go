@@ -15,7 +15,8 @@ func (a Streams) sharedRecordsWarnings(spec *catalog.StreamSpec) []string {
 	for _, s := range a.Registry.List() {
 		if other := &s.Entry.Spec; other.Name != spec.Name && other.Name.Tenant == spec.Name.Tenant && other.Database == spec.Database {
 			return []string{fmt.Sprintf("another stream also has the name %s in this database, so they share records and each one's retention deletes them; "+
-				"to separate them, recreate this stream with another name in the database", spec.Database.Stream)}
+				"to separate them, create a stream with another name in the database, and copy the records that it needs before you delete this one. "+
+				"A deletion leaves the records in the database, but not the consumer groups and commit values", spec.Database.Stream)}
 		}
 	}
 	return nil
