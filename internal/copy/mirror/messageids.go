@@ -9,8 +9,12 @@ import (
 	"felix.dev/felix/internal/format/shardstate"
 )
 
-// idRetryInterval is how long a shard copies only records after a broker has rejected the copy of its message IDs.
-const idRetryInterval = 30 * time.Second
+const (
+	// idRetryInterval is how long a shard copies only records after a broker has rejected the copy of its message IDs.
+	idRetryInterval = 30 * time.Second
+	// reasonMemoryFull is the reason of a request that a broker's memory budget does not admit.
+	reasonMemoryFull = "memory_full"
+)
 
 // idCopy is the progress of a shard's message IDs. Only the goroutine that imports pages uses it, except for failure.
 type idCopy struct {
@@ -24,18 +28,18 @@ type idCopy struct {
 // finds them. It makes no request for a shard that is listed without IDs, and catches up once it has some. Until the
 // standby has compared its log with the source's, it copies only the page's own IDs, because the source may have diverged.
 //
-// It fails only while the source is unavailable. Records matter more than their IDs, so it skips the IDs if a broker
-// is too old, or if the standby has no memory for them.
+// It fails while either shard is unavailable, so that the records wait. Records matter more than their IDs, so it skips
+// the IDs after a lasting refusal: a broker is too old, or the standby has no memory for them.
 func (c *shardCopy) copyIDs(ctx context.Context, p *page, compared bool) error {
 	listed, available := shardOf(c.latest.Load().src, int(c.src.Shard))
-	if hasIDs := listed.StateBytes["message_ids"] > 0 || !available && c.ids.known; !hasIDs {
+	if mayHaveIDs := listed.StateBytes["message_ids"] > 0 || !available; !mayHaveIDs {
 		c.ids.failure.note(nil)
 		return nil
 	}
 	if time.Now().Before(c.ids.retryAt) || !compared && p.end == p.start {
 		return nil
 	}
-	var readErr, err error
+	var err error
 	if !c.ids.known {
 		err = c.storeIDs(ctx, nil)
 	}
@@ -45,17 +49,17 @@ func (c *shardCopy) copyIDs(ctx context.Context, p *page, compared bool) error {
 	}
 	for err == nil && c.ids.known && c.ids.next.From < p.end {
 		var ids []byte // the slots of the pages limit how many of these are in memory
-		switch ids, readErr = c.readIDs(ctx, p.end); {
-		case readErr != nil:
-			err = readErr
+		switch ids, err = c.readIDs(ctx, p.end); {
+		case err != nil:
 		case len(ids) == 0:
 			c.ids.next.From = p.end
 		default:
 			err = c.storeIDs(ctx, ids)
 		}
 	}
+	isOutage := adminretry.IsTransient(err) && !hasReason(err, reasonMemoryFull)
 	switch {
-	case ctx.Err() != nil, adminretry.IsTransient(readErr):
+	case ctx.Err() != nil, isOutage:
 		return wrap("copy message IDs", err)
 	case hasCode(err, admin.CodeInvalidRequest): // a release before 0.6.0
 		c.ids.retryAt, err = time.Now().Add(idRetryInterval), nil

@@ -1,9 +1,12 @@
 package mirror
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net/http"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -11,6 +14,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/format/mirrorstatus"
 	"felix.dev/felix/internal/testkit"
@@ -39,6 +43,18 @@ func (r *region) wantDuplicates(ids, want string) {
 	r.t.Helper()
 	if got := r.duplicatesAmong(ids); got != want {
 		r.t.Errorf("publish the message IDs %s in %s: got the duplicates %q, want %q", ids, r.Name, got, want)
+	}
+}
+
+// wantRetryStoredOnce repeats the publish of one message ID, and then counts its records.
+func (r *region) wantRetryStoredOnce(id string) {
+	r.t.Helper()
+	r.duplicatesAmong(id)
+	all, err := r.records(r.t.Context())
+	testkit.Must(r.t, err)
+	stored := slices.DeleteFunc(slices.Clone(all), func(record string) bool { return !strings.HasSuffix(record, id) })
+	if len(stored) != 1 {
+		r.t.Errorf("records in %s after the retry of %s: got %q, want it once", r.Name, id, all)
 	}
 }
 
@@ -165,6 +181,67 @@ func TestRecordsAreCopiedIfTheTargetRejectsIDs(t *testing.T) {
 			west.wantDuplicates("A", "A")
 		})
 	}
+}
+
+func TestRecordsWaitForTheirIDsWhileTheStandbyFails(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		east.wantDuplicates("A", "")
+		west.copyOnce(east)
+		east.wantDuplicates("B", "")
+		forward := west.intercepted(func(req *http.Request) (*http.Response, error) {
+			if req.URL.Query().Get("scope") == string(admin.ScopeMessageIDs) {
+				return nil, errors.New("the link failed")
+			}
+			return nil, nil
+		}).follow(east)
+		forward.await(mirrorstatus.Retrying, "copy message IDs")
+		forward.stop()
+		west.mustRun(east, Runbook.Force, "")
+		west.wantRetryStoredOnce("B")
+	})
+}
+
+// A listing can be seconds older than the election that made the shard readable again.
+func TestIDsAreCopiedFromAShardThatIsListedAsUnavailable(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		east.wantDuplicates("A", "")
+		stateBytes := regexp.MustCompile(`"state_bytes": ?\{[^}]*\}`)
+		source := east.intercepted(func(req *http.Request) (*http.Response, error) {
+			if !strings.HasSuffix(req.URL.Path, "/streams") {
+				return nil, nil
+			}
+			response, err := east.api.HTTP.Transport.RoundTrip(req)
+			if err != nil {
+				return nil, err
+			}
+			defer response.Body.Close()
+			body, err := io.ReadAll(response.Body)
+			response.Body = io.NopCloser(bytes.NewReader(stateBytes.ReplaceAll(body, []byte(`"error":"no leader"`))))
+			return response, err
+		})
+		forward := west.follow(source)
+		west.awaitRecordsOf(east)
+		forward.stop()
+		west.mustRun(east, Runbook.Force, "")
+		west.wantRetryStoredOnce("A")
+	})
+}
+
+func TestRecordsAreCopiedIfTheirIDsDoNotFitInMemory(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		east.wantDuplicates("A", "")
+		target := west.intercepted(func(req *http.Request) (*http.Response, error) {
+			if req.URL.Query().Get("scope") != string(admin.ScopeMessageIDs) {
+				return nil, nil
+			}
+			body := `{"code":"overloaded","retry":"retry_after","message":"no memory","detail":{"reason":"` + stream.ReasonMemoryFull + `"}}`
+			return &http.Response{StatusCode: http.StatusServiceUnavailable, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(body))}, nil
+		})
+		forward := target.follow(east)
+		west.awaitRecordsOf(east)
+		forward.await(mirrorstatus.Retrying, "no memory")
+	})
 }
 
 // With more shards than polls, a shard checks its standby while its last page is still being imported.
