@@ -114,6 +114,17 @@ func TestPublishedExportReplacesNoNewerValue(t *testing.T) {
 	}
 }
 
+func TestTokenThatMayOnlyPublishStillPublishesAnExportAndIsWarned(t *testing.T) {
+	east, west := failOver(t, "--compaction")
+	export := east.run(t, 0, "", "mirror", "export", "prices", "--source", west.contextFile()).out.String()
+	token := west.run(t, 0, "", "token", "mint", "--subject", "script", "--perm", "stream.publish:stream:dev/default/prices").out.String()
+	printed := west.run(t, 0, export, "pub", "prices", "--from-json", "--quiet", "--token", strings.TrimSpace(token)).err.String()
+	if want := "replace any newer value"; strings.Count(printed, want) != 1 {
+		t.Errorf("warnings: got %q, want %q once", printed, want)
+	}
+	west.wantValues(t, "after the publish", "a=east c=east d=east f=east new=east")
+}
+
 func TestFailbackSavesPublishesAndResyncs(t *testing.T) {
 	east, west := failOver(t, "--compaction")
 	dir := filepath.Join(t.TempDir(), "saved")

@@ -46,7 +46,7 @@ timestamps are not copied.
 The output of 'felix mirror export' for a compacted stream never replaces a newer value. Only the last record of each
 key is published, and only if the destination has not written that key since. A key without any record there is skipped
 once its tombstone could have expired, and the exit status is then 1. Each skipped key is printed. --overwrite publishes
-them anyway. These checks need the permission to subscribe.
+them anyway. These checks need the permission to subscribe. Without it, the command warns and checks nothing.
 
 A single RECORD of "-" also reads standard input. To publish a dash, write "-- -".
 

@@ -105,6 +105,9 @@ type failbackGuard struct {
 	keys                 map[string]bool // of the guarded records in batch
 	batchBytes, keyBytes int
 
+	// unchecked is set once the destination has refused the lookup.
+	unchecked bool
+
 	superseded, present, newer, unverified, replaced int
 }
 
@@ -178,16 +181,19 @@ func (g *failbackGuard) flush(ctx context.Context, publish func(inputRecord) err
 	}
 	var live *client.StreamSubscription
 	var verdicts map[string]failbackVerdict
-	if len(keys) > 0 {
+	if len(keys) > 0 && !g.unchecked {
 		var err error
 		cfg := client.SubscribeConfig{Keys: client.Keys(keys...), Metadata: true, EndOnRecreated: true}
 		if live, err = g.client.SubscribeAll(ctx, g.stream, client.StreamConfig{SubscribeConfig: cfg}); err == nil {
 			defer func() { _ = live.Close() }() // it always returns nil
 			verdicts, err = g.judge(ctx, cfg, guarded)
 		}
-		if err != nil {
+		if err != nil && !g.continuesUnchecked(err) {
 			return fmt.Errorf("%s: look for newer values in %s, which needs the permission to subscribe: %w", batch[0].location, g.stream, err)
 		}
+	}
+	if g.unchecked {
+		clear(guarded)
 	}
 	for _, r := range batch {
 		if isGuarded(r) && g.skips(r, verdicts[string(r.Key)]) {
@@ -200,6 +206,17 @@ func (g *failbackGuard) flush(ctx context.Context, publish func(inputRecord) err
 		return fmt.Errorf("%s: check that no concurrent write to %s was replaced: %w", batch[0].location, g.stream, err)
 	}
 	return nil
+}
+
+// continuesUnchecked reports whether the records are published although their lookup has failed, and warns of that.
+// A script for 0.5.0 can have a token that may only publish, and must keep working. `felix mirror failback` fails instead.
+func (g *failbackGuard) continuesUnchecked(err error) bool {
+	isFailbackCommand := g.options.progress != nil
+	if g.unchecked = errors.Is(err, client.ErrForbidden) && !isFailbackCommand; g.unchecked {
+		g.warn("warning: the token may not subscribe to %s, so the records are not checked and replace any newer value or deletion there; "+
+			"to keep those, use a token that also has stream.subscribe", g.stream)
+	}
+	return g.unchecked
 }
 
 // judge reads the latest record of each key, including tombstones.
