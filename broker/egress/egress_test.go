@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -485,5 +486,8 @@ func TestConfigProblemsAreReportedTogether(t *testing.T) {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok || len(joined.Unwrap()) != 3 {
 		t.Errorf("got %v, want three problems", err)
+	}
+	if want := "egress.lanes 100: must be from 1 to 64"; !strings.Contains(err.Error(), want) {
+		t.Errorf("validate: got %v, want %q", err, want)
 	}
 }

@@ -89,20 +89,22 @@ func (c Config) WithDefaults() Config {
 // Validate reports all problems of the configuration.
 func (c *Config) Validate() error {
 	var errs []error
-	check := func(ok bool, field string, v any) {
+	// A field that the configuration file can set is named by its key there.
+	check := func(ok bool, field string, v any, rule string) {
 		if !ok {
-			errs = append(errs, fmt.Errorf("egress: %s: %v is out of range", field, v))
+			errs = append(errs, fmt.Errorf("egress.%s %v: %s", field, v, rule))
 		}
 	}
-	check(c.Lanes >= 0 && c.Lanes <= 64, "lanes", c.Lanes)
-	check(c.Policy <= RoundRobinPin, "lane policy", c.Policy)
-	check(c.SlowConsumerTimeout >= 0, "slow consumer timeout", c.SlowConsumerTimeout)
-	check(c.MaxBytesPerConnection >= 0, "bytes per connection", c.MaxBytesPerConnection)
-	check(c.MaxBytes >= 0, "bytes", c.MaxBytes)
-	check(c.PieceBytes == 0 || c.PieceBytes >= minPiece, "piece bytes", c.PieceBytes)
-	check(c.LargeBytes >= 0, "bytes of large frames", c.LargeBytes)
-	check(c.LaneBytes >= 0, "lane bytes", c.LaneBytes)
-	check(c.FlushDelay >= 0 && c.FlushDelay <= time.Second, "flush delay (0s to 1s)", c.FlushDelay)
+	const notNegative = "must not be negative"
+	check(c.Lanes >= 0 && c.Lanes <= 64, "lanes", c.Lanes, "must be from 1 to 64, or 0 for the default")
+	check(c.Policy <= RoundRobinPin, "lane_policy", c.Policy, "must be SubscriberIDHash, ConnectionIDHash or RoundRobinPin")
+	check(c.SlowConsumerTimeout >= 0, "slow_consumer_timeout", c.SlowConsumerTimeout, notNegative)
+	check(c.MaxBytesPerConnection >= 0, "max_bytes_per_connection", c.MaxBytesPerConnection, notNegative)
+	check(c.MaxBytes >= 0, "Config.MaxBytes", c.MaxBytes, notNegative)
+	check(c.PieceBytes == 0 || c.PieceBytes >= minPiece, "piece_bytes", c.PieceBytes, "must be at least 4KiB, or 0 for the default")
+	check(c.LargeBytes >= 0, "Config.LargeBytes", c.LargeBytes, notNegative)
+	check(c.LaneBytes >= 0, "Config.LaneBytes", c.LaneBytes, notNegative)
+	check(c.FlushDelay >= 0 && c.FlushDelay <= time.Second, "flush_delay", c.FlushDelay, "must be from 0s to 1s")
 	return errors.Join(errs...)
 }
 

@@ -70,6 +70,9 @@ func TestLibpqOptions(t *testing.T) {
 		"sslcrl=secret":          "revoked",
 		"keepalives_idle=secret": "keepalives_idle must be an integer",
 
+		"keepalives_idle=99999999999": "keepalives_idle is out of range: set it from 0 to 32767",
+		"keepalives_idle=2147483647":  "",
+
 		"connect_timeout=secret":         "connect_timeout must be a number of seconds",
 		"port=secret":                    "port has an invalid value",
 		"pool_max_conns=0":               "pool_max_conns has an invalid value",

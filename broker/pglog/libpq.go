@@ -2,7 +2,9 @@ package pglog
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -50,18 +52,21 @@ func applyLibpqOptions(cfg *pgx.ConnConfig) error {
 		take("client_encoding")
 	}
 	var err error
-	number := func(name, fallback string) int {
+	// The limits are those of Linux. They are only advice: a larger 32-bit value does not prevent a connection.
+	number := func(name, fallback string, limit int) int {
 		n, invalid := strconv.ParseInt(cmp.Or(take(name), fallback), 10, 32)
-		if invalid != nil {
+		if errors.Is(invalid, strconv.ErrRange) {
+			err = fmt.Errorf("pglog: the connection string's %s is out of range: set it from 0 to %d, or remove it", name, limit)
+		} else if invalid != nil {
 			err = fmt.Errorf("pglog: the connection string's %s must be an integer", name)
 		}
 		return int(n)
 	}
 	dialer := net.Dialer{Timeout: cfg.ConnectTimeout, KeepAlive: -1, KeepAliveConfig: net.KeepAliveConfig{
-		Enable:   number("keepalives", "1") != 0,
-		Idle:     time.Duration(number("keepalives_idle", "0")) * time.Second,
-		Interval: time.Duration(number("keepalives_interval", "0")) * time.Second,
-		Count:    number("keepalives_count", "0"),
+		Enable:   number("keepalives", "1", 1) != 0,
+		Idle:     time.Duration(number("keepalives_idle", "0", math.MaxInt16)) * time.Second,
+		Interval: time.Duration(number("keepalives_interval", "0", math.MaxInt16)) * time.Second,
+		Count:    number("keepalives_count", "0", math.MaxInt8),
 	}}
 	cfg.DialFunc = dialer.DialContext
 	return err

@@ -57,7 +57,7 @@ func TestErrorsNameLineAndField(t *testing.T) {
 		"list: a":                    "expected a list",
 		"name: [a]":                  "expected a single value",
 		"text":                       `expected "name: value"`,
-		"name: a\nname: b":           "line 2",
+		"name: a\nname: b":           `line 2: "name" is already set at line 1; remove one`,
 		"\nname: caf\xe9":            "line 2: the encoding is not UTF-8",
 		"inner: &i {inner: *i}":      "contains itself",
 		`"-": a`:                     "unknown field",

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -29,7 +30,7 @@ func parseDocument(data []byte) (root *yaml.Node, err error) {
 		}
 		var value any
 		if err == nil {
-			err = doc.Decode(&value) // rejects duplicate keys and recursive aliases
+			err = explainDuplicates(doc.Decode(&value)) // rejects duplicate keys and recursive aliases
 		}
 		switch {
 		case err != nil:
@@ -41,4 +42,19 @@ func parseDocument(data []byte) (root *yaml.Node, err error) {
 			root = doc.Content[0]
 		}
 	}
+}
+
+var duplicateKey = regexp.MustCompile(`^(line \d+): mapping key (".*") already defined at (line \d+)$`)
+
+// explainDuplicates replaces the decoder's list of duplicate keys with one error for each. Other errors are unchanged.
+func explainDuplicates(err error) error {
+	list, ok := errors.AsType[*yaml.TypeError](err)
+	if !ok {
+		return err
+	}
+	var errs []error
+	for _, text := range list.Errors {
+		errs = append(errs, errors.New(duplicateKey.ReplaceAllString(text, "$1: $2 is already set at $3; remove one of them, or merge their contents")))
+	}
+	return errors.Join(errs...)
 }
