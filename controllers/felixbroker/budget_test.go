@@ -131,3 +131,14 @@ func TestDrainSafeNamesWhatLeavesSoleCopiesUnprotected(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainSafeDoesNotAdviseACordonThatTheOperatorCannotSee(t *testing.T) {
+	b := soleCopiesFixture(t, "hostname")
+	b.r.cfg.Live = brokenReader{Reader: b.api, nodes: apierrors.NewForbidden(corev1.Resource("nodes"), "", errors.New("no role"))}
+	b.reconcileWith(func(s *v1alpha1.FelixBrokerSpec) { s.Storage.WhenCordoned = v1alpha1.CordonEvacuate })
+	b.wantCondition(v1alpha1.ConditionDrainSafe, "True", v1alpha1.ReasonSoleCopies)
+	got := meta.FindStatusCondition(b.broker().Status.Conditions, v1alpha1.ConditionDrainSafe).Message
+	if want := "kubectl felix replace-volume"; !strings.Contains(got, want) || strings.Contains(got, "once the node is cordoned") {
+		t.Errorf("message of DrainSafe: got %q, want it to advise %q instead of a cordon", got, want)
+	}
+}

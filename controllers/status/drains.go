@@ -37,6 +37,9 @@ func drainSafeCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState 
 	}
 	exposed := describeSoleCopies(d.SoleCopies)
 	switch {
+	case d.Guarded && d.NodesForbidden:
+		return stateTrue(v1alpha1.ReasonSoleCopies, exposed+"; the PodDisruptionBudget blocks every drain, because the operator cannot see a cordon; "+
+			"allow it to list nodes, or move each pod with 'kubectl felix replace-volume'")
 	case d.Guarded:
 		return stateTrue(v1alpha1.ReasonSoleCopies, exposed+"; the PodDisruptionBudget allows an eviction once the node is cordoned and that data has moved")
 	case keepsCordoned(b):
@@ -78,7 +81,11 @@ func (o *Observation) hasReadyPod(name string) bool {
 
 // lacksGuard reports whether sole copies depend on a PodDisruptionBudget that is not in effect.
 func (d *Drains) lacksGuard() bool {
-	return d != nil && d.Guarded && d.BudgetError != "" && len(d.SoleCopies) > 0
+	if d == nil {
+		return false
+	}
+	needsGuard := d.Guarded && len(d.SoleCopies) > 0
+	return needsGuard && d.BudgetError != ""
 }
 
 // soleCopiesState returns status.brokers[].soleCopies for a pod. If nothing was observed, the previous value stays.
