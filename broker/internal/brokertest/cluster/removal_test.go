@@ -174,3 +174,25 @@ func TestDrainingBrokerThatIsReplacedDuringAPartitionFails(t *testing.T) {
 		wantOnlyCopyReported(t, draining)
 	})
 }
+
+// The owner cannot verify its log, so the old copy stays on a broker that owns nothing.
+func TestDrainedBrokerThatRetainsAnOldCopyFails(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 2, withOneReplica)
+		first, draining := c.Members()[0], c.Members()[1]
+		operations := parts.Of(first.Broker()).Cluster
+		brokertest.CreateStream(t, first, admin.StreamSpec{Name: brokertest.Named("s"), Durability: "Durable", Shards: 2})
+		failCalls(first, "shard.verify")
+		testkit.Must(t, operations.SetDraining(t.Context(), draining.Name, true))
+		testkit.Eventually(t, "the old copy is retained", func() bool {
+			_, retained := parts.Of(draining.Broker()).Transfers.OldCopies()
+			return retained == 1
+		})
+		testkit.Eventually(t, "the broker is removed", func() bool { return operations.Remove(t.Context(), draining.Name, false) == nil })
+		awaitRemoval(t, draining, false)
+		if want := "only intact copy of 1 moved shards"; !strings.Contains(draining.Err().Error(), want) {
+			t.Errorf("exit: got %v, want an error with %q", draining.Err(), want)
+		}
+	})
+}

@@ -220,6 +220,39 @@ func TestShardsReturnFromACopyOfTheOldDirectory(t *testing.T) {
 	})
 }
 
+func TestCorruptQuarantinedLogIsReportedAndCanBeSkipped(t *testing.T) {
+	withVolumeEnv(t, func(t *testing.T, e *volumeEnv) {
+		e.z.Stop() // the segments then have every record
+		intact := e.startOn(nil)
+		e.z.Stop()
+		e.z.CopyToQuarantine(intact, "old")
+		files := brokertest.Glob(e.z, "removed/old/wal/*.wal")
+		if len(files) == 0 {
+			t.Fatal("files of the quarantined write-ahead log: got none, want at least one")
+		}
+		data, err := vfs.ReadFile(e.z.Disk(), files[0])
+		testkit.Must(t, err)
+		data[10] ^= 1 // in the file's header
+		testkit.Must(t, vfs.WriteFileAtomic(e.z.Disk(), files[0], data, 0o600))
+
+		e.z.Start()
+		e.wantLost("s", true)
+		e.wantLogged("a lost shard cannot return to service")
+		remedy := "move the files of " + path.Dir(files[0]) + " elsewhere"
+		e.wantLogged(remedy)
+		if err := e.a.Admin().DeleteQuarantined(t.Context(), "z", ""); err == nil || !strings.Contains(err.Error(), remedy) {
+			t.Errorf("delete the quarantine: got %v, want an error with %q", err, remedy)
+		}
+
+		e.z.Stop()
+		for _, name := range files {
+			testkit.Must(t, e.z.Disk().Remove(name))
+		}
+		e.z.Start()
+		e.wantServed("s", volumeRecords)
+	})
+}
+
 func TestReturnResumesAfterAPowerLoss(t *testing.T) {
 	t.Parallel()
 	inQuarantine := func(name string) bool { return strings.Contains(name, "/removed/") }
