@@ -42,7 +42,8 @@ func (v *view) podsWithSoleCopies() (pods []string) {
 			continue
 		}
 		// Only the mark on the PVC proves that an evacuation is complete.
-		unproven := b != nil && b.Cordoned && !c.Drained && v.guardsNodes
+		evacuating := v.guardsNodes && b != nil && b.Cordoned
+		unproven := evacuating && !c.Drained
 		reported := b != nil && v.hasSoleCopies(b)
 		if !known || unproven || reported {
 			pods = append(pods, v.podName(ordinal))

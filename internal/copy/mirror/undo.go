@@ -97,7 +97,8 @@ func outcomeWithoutUndo(target listing, names, demoted []admin.Name) string {
 	isReadOnly := func(n admin.Name) bool { return target.streams[n] == nil || target.streams[n].Mirror.Standby }
 	hasBegun := func(n admin.Name) bool {
 		st := target.streams[n]
-		return st != nil && st.Mirror.Peer != "" && (st.Mirror.Promoting || !st.Mirror.Standby)
+		isMirrored := st != nil && st.Mirror.Peer != ""
+		return isMirrored && (st.Mirror.Promoting || !st.Mirror.Standby)
 	}
 	switch {
 	case !slices.ContainsFunc(names, hasBegun):

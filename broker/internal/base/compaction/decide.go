@@ -60,7 +60,9 @@ func (p Policy) nearLimit(d Dirty) bool {
 	total := d.CleanBytes + d.Bytes + d.heldBytes + d.YoungBytes
 	near := p.LimitBytes > 0 && total >= p.LimitBytes-p.LimitBytes/4
 	mayEvict := p.NewLimit && total > p.LimitBytes && d.heldBytes == 0
-	return near && (mayEvict || p.Quiet && d.YoungBytes == 0 || d.Bytes >= p.LimitBytes/8)
+	noneBecomeDue := p.Quiet && d.YoungBytes == 0
+	worthwhile := noneBecomeDue || d.Bytes >= p.LimitBytes/8
+	return near && (mayEvict || worthwhile)
 }
 
 // worthAPass reports whether enough of the log is dirty. A pass can also copy held records, because they share a segment

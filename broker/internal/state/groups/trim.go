@@ -38,7 +38,8 @@ func (g *group) noteControlRecords(end uint64) error {
 	end = min(end, g.at.tail)
 	for from, scanned := g.next, 0; from < end && scanned < maxScanBytes; {
 		page, err := g.at.read(from, end, maxPollRecords, maxPollBytes)
-		if err != nil || page.removed || page.next <= from || g.mayHaveLost(from, &page) {
+		stuck := page.removed || page.next <= from
+		if err != nil || stuck || g.mayHaveLost(from, &page) {
 			return err
 		}
 		for i := range page.records {
