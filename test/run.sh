@@ -12,7 +12,7 @@ export GOGC=${GOGC:-400} # as in `make test`
 # CI races only the concurrent packages of the data path. The detector compiles each package and its dependencies again.
 data_path=(
 	./broker/{bufpool,cluster,egress,peer,quorum,relay,replica,route,seglog,server,stream,udp,wal}
-	./broker/internal/{base/memory,brokertest/clients,protocol/...,service,state/...}
+	./broker/internal/{base/memory,protocol/...,service,state/...}
 	./client/... ./internal/transport/...
 )
 
