@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/copy/lostshard"
 	"felix.dev/felix/internal/format/logpage"
+	"felix.dev/felix/internal/text/usertext"
 )
 
 // Extra is the part of the target's stream that its source may lack.
@@ -26,11 +29,14 @@ type Extra struct {
 	TombstoneLifetime time.Duration
 
 	client *admin.Client
+	lost   []uint32 // the shards that have no records to read
 }
 
 // FindExtra locates the records that a resync of a stream would destroy. In doubt, it selects a whole shard.
+// It omits lost shards, which may never return, so that the records of the others can still be saved.
 func (r Runbook) FindExtra(ctx context.Context, name admin.Name) (*Extra, error) {
 	p, err := r.describePair(ctx, name)
+	lost := lostshard.Of(p.dst)
 	switch {
 	case err != nil:
 		return nil, err
@@ -38,15 +44,20 @@ func (r Runbook) FindExtra(ctx context.Context, name admin.Name) (*Extra, error)
 		return nil, errors.New("the target has no such stream")
 	case logShards(p.dst) == 0:
 		return nil, errors.New("only Durable and Quorum streams have a log that can be compared")
-	case unavailableShard(p.dst, "target") != "":
-		return nil, errors.New(unavailableShard(p.dst, "target"))
+	case unavailableShard(p.dst, "target", lost...) != "":
+		return nil, errors.New(unavailableShard(p.dst, "target", lost...))
+	case len(lost) > 0:
+		adminretry.Noticef(ctx, "the lost shards %v of %s are not exported; %s", lost, name, usertext.ExportLostShards)
 	}
-	extra := &Extra{Stream: p.dst, From: make([]uint64, logShards(p.dst)), Exact: true, client: r.Target}
+	extra := &Extra{Stream: p.dst, From: make([]uint64, logShards(p.dst)), Exact: true, client: r.Target, lost: lost}
 	extra.Compacted = p.dst.Spec.Compaction.Enabled || p.src != nil && p.src.Spec.Compaction.Enabled
 	if p.src != nil && p.isRelated() {
 		extra.TombstoneLifetime = tombstoneLifetime(p.src)
 	}
 	for i := range extra.From {
+		if slices.Contains(lost, uint32(i)) {
+			continue
+		}
 		var known bool
 		if extra.From[i], known, err = r.sharedEnd(ctx, p, i); err != nil {
 			return nil, wrap(fmt.Sprint("compare shard ", i), err)
@@ -101,6 +112,9 @@ func readRecords(ctx context.Context, c *admin.Client, ref admin.ShardRef, from 
 // Scan visits the records of a shard from about Extra.From to the end that its leader first reports. The first batch can
 // begin earlier.
 func (e *Extra) Scan(ctx context.Context, shard int, visit func(seglog.Record) error) error {
+	if slices.Contains(e.lost, uint32(shard)) {
+		return nil
+	}
 	ref := sourceRef(e.Stream, shard)
 	ref.MaxBytes = minPageBytes // the caller may scan all shards at once
 	from := min(e.From[shard], e.Stream.Shards[shard].NextOffset)

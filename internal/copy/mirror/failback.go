@@ -66,6 +66,7 @@ func (r Runbook) previewFailback(ctx context.Context, p pair, rescue func(contex
 		effects = append(effects, "they follow production's newer records, and each becomes the latest of its key")
 	}
 	effects = append(effects, "the stream is then deleted here with its consumer groups and dead letters, and copied again; 'felix backup create' saves those")
+	effects = withLostShards(effects, p.dst, "the target", "the deletion")
 	if p.hasOlderRecords() {
 		effects = append(effects, olderRecordsEffect)
 	}

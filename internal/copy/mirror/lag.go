@@ -9,6 +9,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/seglog"
+	"felix.dev/felix/internal/copy/lostshard"
 	"felix.dev/felix/internal/format/mirrorstatus"
 )
 
@@ -57,10 +58,10 @@ func (p pair) lagRecords() (sum uint64) {
 	return sum
 }
 
-// unavailableShard describes the first shard that has an error, or returns "".
-func unavailableShard(st *admin.Stream, side string) string {
+// unavailableShard describes the first shard that has an error and is not ignored, or returns "".
+func unavailableShard(st *admin.Stream, side string, ignored ...uint32) string {
 	for i := range logShards(st) {
-		if s, known := shardOf(st, i); !known {
+		if s, known := shardOf(st, i); !known && !slices.Contains(ignored, uint32(i)) {
 			return fmt.Sprintf("shard %d of the %s is unavailable: %s", i, side, cmp.Or(s.Error, s.Reason, "its Raft group has no leader"))
 		}
 	}
@@ -69,6 +70,21 @@ func unavailableShard(st *admin.Stream, side string) string {
 
 func (p pair) unavailableShard() string {
 	return cmp.Or(unavailableShard(p.src, "source"), unavailableShard(p.dst, "target"))
+}
+
+// lostShardAdvice returns how to recover from the other cluster if only one stream of a pair has lost shards, or "".
+func (p pair) lostShardAdvice() string {
+	const volumeFirst = "; if it still exists, start its broker on it, which loses nothing; otherwise "
+	switch source, target := lostshard.Of(p.src), lostshard.Of(p.dst); {
+	case p.src == nil || p.dst == nil:
+	case len(source) > 0 && len(target) == 0:
+		return fmt.Sprintf("the source has lost the shards %v with a volume", source) + volumeFirst +
+			"the standby can have their only copy, and 'felix mirror promote --force' makes it writable"
+	case len(target) > 0 && len(source) == 0:
+		return fmt.Sprintf("the standby has lost the shards %v with a volume", target) + volumeFirst +
+			"'felix mirror resync' copies the source again"
+	}
+	return ""
 }
 
 // writeProblem describes the first shard of a standby that would reject records even after a promotion, or returns "".
@@ -95,7 +111,7 @@ func (c catalogs) status(name admin.Name) mirrorstatus.Stream {
 	if !p.hasSeparateLogs() && c.target.streams != nil {
 		s.LagRecords = p.lagRecords()
 	}
-	switch problem := cmp.Or(p.unavailableShard(), writeProblem(p.dst, "target")); {
+	switch problem := cmp.Or(p.lostShardAdvice(), p.unavailableShard(), writeProblem(p.dst, "target")); {
 	case v.state != mirrorstatus.Copying && v.state != mirrorstatus.Standby:
 	case c.source.err != nil:
 		s.State, s.Reason = mirrorstatus.Retrying, "the source is unavailable"
