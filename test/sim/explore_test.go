@@ -80,6 +80,8 @@ type run struct {
 	snapshots  map[string]*faultfs.FS // by broker; taken since the last membership change
 	// snapshotMembers describes the groups' members when the snapshots were taken.
 	snapshotMembers string
+	// quarantined counts the directories that were copied into a quarantine.
+	quarantined int
 }
 
 func newRun(t *testing.T, seed uint64) *run {

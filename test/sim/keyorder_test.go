@@ -25,7 +25,7 @@ const (
 
 // TestExploreKeyOrder requires every replay and live table to end at each key's last write, whichever clients wrote the key.
 func TestExploreKeyOrder(t *testing.T) {
-	covered := newCoverage(t)
+	covered := newCoverage(t, keyOrderSituations)
 	runSeeds(t, 32, func(t *testing.T, seed uint64) { exploreKeyOrder(t, seed, covered) })
 }
 

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
@@ -27,7 +25,6 @@ type volumes struct {
 	// acknowledged has the offsets by stream and payload.
 	acknowledged map[client.Stream]map[string]uint64
 	published    int
-	copies       int // directories that were copied into a quarantine
 }
 
 func exploreVolumes(t *testing.T, seed uint64) {
@@ -48,7 +45,7 @@ func exploreVolumes(t *testing.T, seed uint64) {
 		n := pick(v.run, v.brokers...)
 		var away []*faultfs.FS
 		for range pick(v.run, 1, 1, 2) {
-			away = append(away, v.startEmpty(n))
+			away = append(away, v.useEmptyDirectory(n))
 		}
 		v.bringBack(n, append(away, v.takeVolume(n)))
 		v.check()
@@ -87,19 +84,9 @@ func (v *volumes) publish() {
 	}
 }
 
-// takeVolume ends a broker's process and returns what its disk then contains.
-func (v *volumes) takeVolume(n *simcluster.Node) *faultfs.FS {
-	pick(v.run, kill, powerOff, stop)(v.run, n)
-	return n.SnapshotVolume()
-}
-
-// startEmpty restarts a broker on an empty directory, which may acquire shards. It returns the previous volume.
-func (v *volumes) startEmpty(n *simcluster.Node) *faultfs.FS {
-	v.logf("start %s on an empty directory", n.Name)
-	previous := v.takeVolume(n)
-	n.ReplaceVolume()
-	n.Start()
-	v.c.AwaitInSync()
+// useEmptyDirectory restarts a broker on an empty directory, which may acquire shards. It returns the previous volume.
+func (v *volumes) useEmptyDirectory(n *simcluster.Node) *faultfs.FS {
+	previous := v.startEmpty(n)
 	if v.oneIn(2) {
 		v.createStream("Durable")
 	}
@@ -108,51 +95,9 @@ func (v *volumes) startEmpty(n *simcluster.Node) *faultfs.FS {
 	return previous
 }
 
-// bringBack starts a broker on one of its volumes, and copies the others into it if they may be needed.
-func (v *volumes) bringBack(n *simcluster.Node, all []*faultfs.FS) {
-	home := pick(v.run, 0, v.rand.IntN(len(all)))
-	v.logf("start %s on volume %d of %d", n.Name, home+1, len(all))
-	n.RestoreVolume(all[home])
-	// With two volumes and without cluster.rejoin, the broker must either lose nothing or name the remedy.
-	if home == 0 && len(all) == 2 && !n.Config.Cluster.Rejoin {
-		err := n.TryStart(testkit.Timeout)
-		v.logf("start %s: error %v", n.Name, err)
-		switch {
-		case err == nil:
-			return
-		case !errors.Is(err, cluster.ErrRemoved) || !strings.Contains(err.Error(), "do not delete"):
-			v.t.Fatalf("start %s on its volume: got %v, want advice to keep the directory", n.Name, err)
-		}
-	}
-	for i, other := range all {
-		if i != home {
-			v.copies++
-			n.CopyToQuarantine(other, fmt.Sprint("copy", v.copies))
-		}
-	}
-	rejoin := n.Config.Cluster.Rejoin
-	defer func() { n.Config.Cluster.Rejoin = rejoin }()
-	n.Config.Cluster.Rejoin = true
-	for range v.rand.IntN(3) {
-		n.Disk().SetSyncLatency(5 * time.Millisecond)
-		n.Spawn()
-		v.pause(pick(v.run, 100*time.Millisecond, 300*time.Millisecond, 700*time.Millisecond, 2*time.Second))
-		v.logf("interrupt %s", n.Name)
-		pick(v.run, kill, powerOff)(v.run, n)
-	}
-	n.Start()
-}
-
 // check waits until no shard is lost, and then requires every acknowledged record at its offset.
 func (v *volumes) check() {
-	v.c.AwaitInSync()
-	v.within(syncLimit, "the lost shards return", func(ctx context.Context) error {
-		status, err := v.brokers[0].Admin().ClusterStatus(ctx)
-		if err == nil && len(status.LostStreams) > 0 {
-			err = fmt.Errorf("got lost shards in %v, want none", status.LostStreams)
-		}
-		return err
-	})
+	v.awaitLostShards()
 	c := v.c.Dial(v.brokers)
 	for _, s := range v.streams {
 		stored := v.read(c, s)
