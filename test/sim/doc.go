@@ -42,6 +42,11 @@
 // rolled back, recovered, and trimmed or compacted beyond the standby. Before many promotions, groups and compaction
 // overtake the standby's log. See mirrorHistory.
 //
+// TestExploreFailover follows the advice of the mirror's and the cluster's status through drills, interrupted switches,
+// failovers, empty directories, and lost and returning disks. Every acknowledged record and newest value that has a copy
+// must survive, unless a warning has announced its loss. Consumer groups of a compacted stream must receive every record,
+// or count it as lost. See priceModel.
+//
 // TestExploreReads keeps one broker behind, as a slow or isolated follower or as a leader that does not notice its
 // replacement. After each acknowledged write, it sends every kind of read in createRegisters to every broker. A read
 // must reflect the write or fail, and must not deny that the offset, key or shard exists. Subscribers must leave an

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/copy/lostshard"
 	"felix.dev/felix/internal/copy/mirror"
 	"felix.dev/felix/internal/testkit"
 )
@@ -19,11 +21,14 @@ import (
 // ledgerStream is the stream that the failover explorer deletes and recreates.
 const ledgerStream = "ledger"
 
-var failoverStreams = []string{ledgerStream, pipelineInputs, pipelineResults}
+var failoverStreams = []string{ledgerStream, pricesStream, pipelineInputs, pipelineResults}
 
-// TestExploreFailover runs a pipeline through drills, interrupted switches and failovers. Whenever a procedure is
-// incomplete, it does what the status advises.
-func TestExploreFailover(t *testing.T) { runSeeds(t, 3, exploreFailover) }
+// TestExploreFailover runs a pipeline through drills, interrupted switches, failovers and the loss of a disk. Whenever a
+// procedure is incomplete, it does what the status advises.
+func TestExploreFailover(t *testing.T) {
+	covered := newCoverage(t, failoverSituations)
+	runSeeds(t, 3, func(t *testing.T, seed uint64) { exploreFailover(t, seed, covered) })
+}
 
 // failover is a run in which an operator acts on what Felix prints.
 type failover struct {
@@ -34,25 +39,45 @@ type failover struct {
 	// deleted has the payloads of streams that production deleted, and whose return nothing has announced.
 	deleted  map[string]bool
 	payloads int
+	warnings map[string]string // the last one about each stream
+	prices   priceModel
+	note     func(situation)
 }
 
-func exploreFailover(t *testing.T, seed uint64) {
+func exploreFailover(t *testing.T, seed uint64, covered *coverage) {
 	f := &failover{mirrored: &mirrored{run: newRun(t, seed)}, acknowledged: map[string]string{}, deleted: map[string]bool{}}
+	f.warnings, f.note = map[string]string{}, covered.startRun()
 	f.logf("repeat with: make sim SIM=Failover SEED=%d SEEDS=1", seed)
 	f.spec.Durability, f.siteBrokers = pick(f.run, "Quorum", "Durable"), pick(f.run, 1, 1, 1, 3)
+	if f.spec.Durability == "Durable" && f.oneIn(2) { // only a cluster of several brokers can lose some of its shards
+		f.siteBrokers = 3
+	}
+	f.logf("%s streams, %d brokers in each site", f.spec.Durability, f.siteBrokers)
 	f.startSites(seed)
 	f.createPipeline(f.primary)
 	f.createLedger()
+	f.createPrices()
 	f.startProcesses()
 	f.awaitProtected()
-	episodes := []func(){f.drill, f.interruptSwitch, f.failOver}
-	for _, i := range f.rand.Perm(len(episodes)) {
-		episodes[i]()
+	for _, episode := range f.drawEpisodes() {
+		episode()
 		f.followAdvice()
 		f.reunite()
 		f.checkRecords("after the episode", f.primary)
+		if f.oneIn(2) { // otherwise the groups' backlog goes through the next episode
+			f.consumePrices()
+		}
 	}
+	f.consumePrices()
 	f.checkPipeline(f.primary)
+}
+
+// drawEpisodes returns the replacement of a disk and two of the other episodes, in any order.
+func (f *failover) drawEpisodes() []func() {
+	episodes := []func(){f.drill, f.interruptSwitch, f.failOver}
+	episodes[f.rand.IntN(len(episodes))] = f.replaceDisk
+	f.rand.Shuffle(len(episodes), func(i, j int) { episodes[i], episodes[j] = episodes[j], episodes[i] })
+	return episodes
 }
 
 func (f *failover) createLedger() {
@@ -83,17 +108,31 @@ func (s *site) deleteStream(stream string) {
 	})
 }
 
-// role returns nil if the site lacks the stream.
-func (s *site) role(stream string) (role *admin.Mirror) {
+// lookUp returns nil if the site lacks the stream.
+func (s *site) lookUp(stream string) (found *admin.Stream) {
 	s.require("describe "+stream, func(ctx context.Context, a *admin.Client) error {
 		st, err := a.Stream(ctx, adminName(stream))
 		if errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
 			return nil
 		}
-		role = &st.Mirror
+		found = &st
 		return err
 	})
-	return role
+	return found
+}
+
+// role returns nil if the site lacks the stream.
+func (s *site) role(stream string) *admin.Mirror {
+	if st := s.lookUp(stream); st != nil {
+		return &st.Mirror
+	}
+	return nil
+}
+
+// hasAllShards reports whether the site has a stream, and has lost none of its shards.
+func (s *site) hasAllShards(stream string) bool {
+	st := s.lookUp(stream)
+	return st != nil && len(lostshard.Of(st)) == 0
 }
 
 func (s *site) acceptsWrites(stream string) bool {
@@ -101,11 +140,11 @@ func (s *site) acceptsWrites(stream string) bool {
 	return role != nil && !role.Standby
 }
 
-// write requires a site to acknowledge a record in the ledger, if it has one, and in the pipeline's inputs.
+// write requires a site to acknowledge records in the ledger, the pipeline's inputs and the prices, if it has all their shards.
 func (f *failover) write(s *site) {
 	f.t.Helper()
 	for _, stream := range []string{ledgerStream, pipelineInputs} {
-		if s.role(stream) == nil {
+		if !s.hasAllShards(stream) {
 			continue
 		}
 		s.within(syncLimit, "publish to "+stream+" in "+s.label, func(ctx context.Context) error {
@@ -118,12 +157,15 @@ func (f *failover) write(s *site) {
 			return err
 		})
 	}
+	if s.hasAllShards(pricesStream) {
+		f.writePrices(s, s == f.primary)
+	}
 }
 
-// stored returns the payloads that a site has in a stream.
+// stored returns the payloads that a site has in a stream with one shard.
 func (s *site) stored(stream string) map[string]bool {
 	r := payloadReader{stream: stream}
-	if s.role(stream) != nil {
+	if s.hasAllShards(stream) {
 		s.within(syncLimit, "read "+stream+" in "+s.label, func(ctx context.Context) error { return r.readToEnd(ctx, s) })
 	}
 	return r.seen
@@ -148,6 +190,7 @@ func (f *failover) checkRecords(when string, sites ...*site) {
 			f.t.Fatalf("%s %s: got no record %s, want it, or a warning before its loss", stream, when, payload)
 		}
 	}
+	f.checkPrices(when, sites...)
 }
 
 // runPipeline runs the workers and a publisher in production, while the results cross the link slowly.
@@ -264,6 +307,8 @@ func (f *failover) awaitProtected() {
 		}
 		return err
 	})
+	f.awaitCopiedGroups()
+	f.prices.markCopied()
 }
 
 var procedures = map[string]func(mirror.Runbook, context.Context) error{
@@ -279,8 +324,11 @@ func (f *failover) command(name string, target *site, crash *crashPoint, streams
 		crash.cancel = cancel
 	}
 	r := mirror.Runbook{Mirror: f.mirrorTo(target, crash), Done: func(admin.Name, string) {}}
-	r.Confirm = func(_ context.Context, names []admin.Name, plans []mirror.Plan, _ string) error {
+	r.Confirm = func(_ context.Context, names []admin.Name, plans []mirror.Plan, warning string) error {
 		for i, plan := range plans {
+			if names[i].Stream == pricesStream && strings.Contains(warning, "loses the records that were not copied") {
+				f.prices.excuseUncopied()
+			}
 			f.accept(target, names[i].Stream, strings.Join(plan.Effects, "; "))
 		}
 		return nil
@@ -301,6 +349,7 @@ var returnsRecords = regexp.MustCompile(`(deleted|old) records back|keeps the dr
 
 // accept releases Felix from the promises that a warning about a site's stream withdraws.
 func (f *failover) accept(s *site, stream, warning string) {
+	f.warnings[stream] = warning
 	if warning != "" {
 		s.logf("warning for %s: %s", stream, warning)
 	}
@@ -308,24 +357,32 @@ func (f *failover) accept(s *site, stream, warning string) {
 	if !loses && !returns {
 		return
 	}
+	if stream == pricesStream {
+		if loses && f.prices.forget(s.latestPrices(), s.other.latestPrices()) {
+			f.note(sawAnnouncedLoss)
+		}
+		return
+	}
 	for payload := range s.stored(stream) {
 		if returns {
 			delete(f.deleted, payload)
 		}
 	}
-	if loses && s.other.brokers[0].Running() {
-		kept := s.other.stored(stream)
-		for payload, in := range f.acknowledged {
-			if in == stream && !kept[payload] {
-				delete(f.acknowledged, payload)
-			}
-		}
+	if loses && s.other.brokers[0].Running() && f.forgetAllBut(stream, s.other.stored(stream)) {
+		f.note(sawAnnouncedLoss)
 	}
+}
+
+// forgetAllBut stops expecting the records of a stream that are not in kept. It reports whether there were any.
+func (f *failover) forgetAllBut(stream string, kept map[string]bool) bool {
+	before := len(f.acknowledged)
+	maps.DeleteFunc(f.acknowledged, func(payload, in string) bool { return in == stream && !kept[payload] })
+	return len(f.acknowledged) < before
 }
 
 // interrupt ends a command at one of its requests, which may arrive late. Sometimes a broker crashes too.
 func (f *failover) interrupt(name string, target *site) {
-	crash, requests := &crashPoint{kills: f.oneIn(2)}, map[string]int64{"promote": 70, "abort": 6}[name]
+	crash, requests := &crashPoint{kills: f.oneIn(2)}, map[string]int64{"promote": 100, "abort": 8}[name]
 	crash.remaining.Store(1 + f.rand.Int64N(max(requests, 4)))
 	_ = f.command(name, target, crash) // it may fail
 	if s := pick(f.run, f.sites...); f.oneIn(4) {
@@ -349,7 +406,11 @@ func (f *failover) followAdvice() {
 			continue
 		}
 		a := pick(f.run, all...)
-		if steps++; steps > 12 {
+		// A resync withdraws the promises that the run checks, so the administrator mostly exports first, as advised.
+		if export := (advice{a.site, a.stream, "export", a.text}); a.command == "resync" && slices.Contains(all, export) && f.oneIn(2) {
+			a = export
+		}
+		if steps++; steps > 4*len(failoverStreams) {
 			f.t.Fatalf("follow the advice: got %+v after %d steps, want none", all, steps)
 		}
 		f.follow(a)
@@ -368,10 +429,12 @@ func (f *failover) followAdvice() {
 
 func (f *failover) follow(a advice) {
 	a.site.logf("follow %q for %s, from: %s", a.command, a.stream, a.text)
-	switch a.command {
-	case deleteCommand:
+	switch {
+	case a.command == deleteCommand:
 		a.site.deleteStream(a.stream)
-	case "export":
+	case a.command == "export" && a.stream == pricesStream:
+		f.failBackPrices(a)
+	case a.command == "export":
 		f.export(a.site, a.stream)
 	default:
 		if strings.Contains(a.text, "bring its old records back") {

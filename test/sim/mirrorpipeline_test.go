@@ -197,20 +197,22 @@ func (m *mirrored) checkPipeline(s *site) {
 	}
 }
 
-// payloadReader collects the payloads of a stream's first shard, without their padding.
+// payloadReader collects the payloads of a shard, without their padding.
 type payloadReader struct {
 	stream   string
+	shard    uint32
 	next     uint64
 	seen     map[string]bool
+	latest   map[string]string // by key; "" for a tombstone
 	repeated []string
 }
 
 func (r *payloadReader) readToEnd(ctx context.Context, s *site) error {
 	if r.seen == nil {
-		r.seen = map[string]bool{}
+		r.seen, r.latest = map[string]bool{}, map[string]string{}
 	}
 	for {
-		events, next, err := s.client.Read(ctx, clientName(r.stream), client.ReadConfig{From: r.next})
+		events, next, err := s.client.Read(ctx, clientName(r.stream), client.ReadConfig{Shard: r.shard, From: r.next})
 		if removed, ok := errors.AsType[*client.CursorError](err); ok && removed.Available > r.next {
 			next = removed.Available
 		} else if err != nil || next == r.next {
@@ -222,6 +224,7 @@ func (r *payloadReader) readToEnd(ctx context.Context, s *site) error {
 				r.repeated = append(r.repeated, payload)
 			}
 			r.seen[payload] = true
+			r.latest[string(e.Metadata.Key)] = payload
 		}
 		r.next = next
 	}
