@@ -1,6 +1,19 @@
 package main
 
-func init() { bugs = append(bugs, regressions...) }
+import "slices"
+
+func init() {
+	bugs = append(bugs, regressions...)
+	for _, b := range regressions {
+		if slices.Contains(foundByFailover, b.name) {
+			b.name, b.foundBy = "explored-"+b.name, explorer("TestExploreFailover")
+			bugs = append(bugs, b)
+		}
+	}
+}
+
+// foundByFailover names the regressions that TestExploreFailover must find too.
+var foundByFailover = []string{"returning-shard-ignores-old-wal", "compaction-ignores-groups", "failback-replaces-newer-value"}
 
 // regressions bring back faults that an explorer has found. A scripted test must find each, because a seed stops
 // reproducing its fault when the code changes.
@@ -171,6 +184,18 @@ var regressions = []bug{
 		scripted("internal/cli/felix", "TestPublishedExportReplacesNoNewerValue"), "internal/cli/felix/pubfailback.go",
 		"v == failbackNewer",
 		"${0} && !BUG",
+	},
+	{
+		"lost-shard-has-no-mirror-advice",
+		scripted("internal/copy/mirror", "TestStatusNamesTheRecoveryOfLostShards"), "internal/copy/mirror/lag.go",
+		"case p.src == nil || p.dst == nil",
+		"${0} || BUG",
+	},
+	{
+		"lost-shard-blocks-export",
+		scripted("internal/copy/mirror", "TestFailbackSavesTheShardsThatAreNotLost"), "internal/copy/mirror/export.go",
+		"lost := lostshard.Of(p.dst)",
+		"${0}; if BUG { lost = nil }",
 	},
 	{
 		"added-shard-begins-after-the-drill",
