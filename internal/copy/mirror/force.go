@@ -162,10 +162,10 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 	switch {
 	case logShards(p.dst) == 0:
 		add("%s", uncopiedRecords(p.dst))
-	case reachable && p.lagRecords() == 0:
-		add("no record is known to be missing, but later writes to the source are not copied")
-	case reachable:
+	case reachable && p.lagRecords() > 0:
 		add("it lacks at least %s of the source", term.Plural(p.lagRecords(), "record"))
+	case reachable && p.unavailableShard() == "":
+		add("no record is known to be missing, but later writes to the source are not copied")
 	default:
 		add("the number of records that were not copied is unknown")
 	}

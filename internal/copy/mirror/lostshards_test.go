@@ -44,6 +44,7 @@ func TestPreviewsNameLostShardsThatCannotReturn(t *testing.T) {
 		plans, err := west.mirrorOf(east).PreviewForce(t.Context(), ordersName)
 		testkit.Must(t, err)
 		wantEffect("a failover from lost shards", plans[0], "of the source cannot return after its demotion")
+		wantEffect("a failover from lost shards", plans[0], "the number of records that were not copied is unknown")
 		plans, err = east.mirrorOf(west).PreviewForce(t.Context(), inbound)
 		testkit.Must(t, err)
 		wantEffect("a failover to lost shards", plans[0], "of the target cannot return after the promotion")
