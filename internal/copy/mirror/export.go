@@ -27,9 +27,10 @@ type Extra struct {
 	// TombstoneLifetime is how long the source retains a deletion at least, unless its size limit removes it. It is 0
 	// if the source shares no history with the target, so that none of its deletions concerns these records.
 	TombstoneLifetime time.Duration
+	// Lost lists the shards that have no records to read.
+	Lost []uint32
 
 	client *admin.Client
-	lost   []uint32 // the shards that have no records to read
 }
 
 // FindExtra locates the records that a resync of a stream would destroy. In doubt, it selects a whole shard.
@@ -49,7 +50,7 @@ func (r Runbook) FindExtra(ctx context.Context, name admin.Name) (*Extra, error)
 	case len(lost) > 0:
 		adminretry.Noticef(ctx, "the lost shards %v of %s are not exported; %s", lost, name, usertext.ExportLostShards)
 	}
-	extra := &Extra{Stream: p.dst, From: make([]uint64, logShards(p.dst)), Exact: true, client: r.Target, lost: lost}
+	extra := &Extra{Stream: p.dst, From: make([]uint64, logShards(p.dst)), Exact: true, client: r.Target, Lost: lost}
 	extra.Compacted = p.dst.Spec.Compaction.Enabled || p.src != nil && p.src.Spec.Compaction.Enabled
 	if p.src != nil && p.isRelated() {
 		extra.TombstoneLifetime = tombstoneLifetime(p.src)
@@ -112,7 +113,7 @@ func readRecords(ctx context.Context, c *admin.Client, ref admin.ShardRef, from 
 // Scan visits the records of a shard from about Extra.From to the end that its leader first reports. The first batch can
 // begin earlier.
 func (e *Extra) Scan(ctx context.Context, shard int, visit func(seglog.Record) error) error {
-	if slices.Contains(e.lost, uint32(shard)) {
+	if slices.Contains(e.Lost, uint32(shard)) {
 		return nil
 	}
 	ref := sourceRef(e.Stream, shard)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/copy/adminretry"
+	"felix.dev/felix/internal/copy/lostshard"
 )
 
 const failbackWarning = `Consumer groups in production process the published records. Do not name a stream whose records they produce again.`
@@ -54,6 +56,9 @@ func (r Runbook) previewFailback(ctx context.Context, p pair, rescue func(contex
 	extra, err := r.FindExtra(ctx, name)
 	if err != nil {
 		return Plan{}, err
+	}
+	if !slices.Equal(extra.Lost, lostshard.Of(p.dst)) {
+		return Plan{}, errLostShardsChanged
 	}
 	if !extra.Exact {
 		return Plan{}, errors.New("production may already have some of the records; review the output of 'felix mirror export', publish it with 'felix pub --from-json', and run 'felix mirror resync'")

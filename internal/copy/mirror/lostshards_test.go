@@ -30,6 +30,8 @@ func TestPreviewsNameLostShardsThatCannotReturn(t *testing.T) {
 		testkit.Retry(t, "the standbys are created", time.Second, func(ctx context.Context) error {
 			return errors.Join(west.mirrorOf(east).Resync(ctx, ordersName), east.mirrorOf(west).Resync(ctx, inbound))
 		})
+		replaced.Stop()
+		intact := replaced.SnapshotVolume()
 		replaced.ReplaceVolume()
 		replaced.Start()
 		c.AwaitInSync()
@@ -51,5 +53,20 @@ func TestPreviewsNameLostShardsThatCannotReturn(t *testing.T) {
 		plan, err := east.mirrorOf(west).PreviewResync(t.Context(), inbound)
 		testkit.Must(t, err)
 		wantEffect("a resync", plan, "of the target cannot return after the deletion")
+		if got := strings.Join(plan.Effects, "\n"); strings.Contains(got, "unnecessary") {
+			t.Errorf("preview a resync: got\n%s\nwant no doubt that lost shards need it", got)
+		}
+
+		// The administrator follows the preview's advice, and only then confirms.
+		replaced.Stop()
+		replaced.RestoreVolume(intact)
+		replaced.Start()
+		testkit.Eventually(t, "the shard returns", func() bool {
+			st, err := east.api.Stream(t.Context(), inbound)
+			return err == nil && unavailableShard(&st, "target") == ""
+		})
+		if err := plan.Apply(t.Context()); !errors.Is(err, errLostShardsChanged) {
+			t.Errorf("resync after the return: got %v, want %v", err, errLostShardsChanged)
+		}
 	})
 }

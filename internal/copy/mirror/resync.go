@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/copy/lostshard"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -69,6 +71,8 @@ func (m *Mirror) replace(ctx context.Context, name admin.Name, previewed pair) e
 		return errChanged
 	case p.dst.Mirror.Epoch != previewed.dst.Mirror.Epoch, isDrill(p.dst) != isDrill(previewed.dst):
 		return errChanged
+	case !slices.Equal(lostshard.Of(p.dst), lostshard.Of(previewed.dst)):
+		return errLostShardsChanged
 	default:
 		if err := m.discard(ctx, p); err != nil {
 			return err
@@ -77,6 +81,8 @@ func (m *Mirror) replace(ctx context.Context, name admin.Name, previewed pair) e
 	_, err = m.createStandby(ctx, p.src, true)
 	return err
 }
+
+var errLostShardsChanged = errors.New("a shard has returned or was lost since the preview, so nothing was deleted; repeat the command")
 
 // discard deletes the target's stream if the source can replace it.
 func (m *Mirror) discard(ctx context.Context, p pair) error {
@@ -122,7 +128,7 @@ func resyncEffects(p pair) []string {
 	if p.isRelated() && logShards(p.dst) > 0 && p.hasOlderRecords() {
 		effects = append(effects, olderRecordsEffect)
 	}
-	if v := decide(p); v.copies {
+	if decide(p).copies && len(lostshard.Of(p.dst)) == 0 {
 		effects = append(effects, "copying has not stopped, so a resync may be unnecessary")
 	}
 	return effects
