@@ -181,8 +181,12 @@ func (f *failover) failBackPrices(a advice) {
 
 // publishExport returns the messages of the publish. Production may continue while the administrator reviews the export.
 func (f *failover) publishExport(ctx context.Context, s *site) (messages string, _ error) {
-	export, _, err := s.felixMirror(ctx, "export", pricesStream)
-	if err != nil {
+	export, messages, err := s.felixMirror(ctx, "export", pricesStream)
+	omitsLostShards := strings.Contains(messages, "are not exported")
+	if omitsLostShards && err == nil {
+		f.t.Errorf("export %s without its lost shards: got exit status 0, want 1", pricesStream)
+	}
+	if err != nil && !strings.Contains(messages, "every shard except the lost shards") {
 		return "", err
 	}
 	if f.oneIn(2) {

@@ -2,12 +2,16 @@ package felix
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"felix.dev/felix/internal/cli/settings"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -33,6 +37,30 @@ func TestCommandsWarnBeforeTheyAbandonLostShards(t *testing.T) {
 			if status := <-cmd.status; status != 0 || !regexp.MustCompile(step.stderr).MatchString(cmd.err.String()) {
 				t.Errorf("felix %s: got status %d and %q, want 0 and %q", step.args, status, cmd.err.String(), step.stderr)
 			}
+		}
+	})
+}
+
+func TestMirrorExportFailsAfterTheShardsThatAreNotLost(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3)
+		west := c.AddStandalone("west").Start()
+		runSimCommand(t, c, "stream create s --durability Durable --shards 3", 0)
+		for key := range strings.SplitSeq("abcdefghijkl", "") {
+			runSimCommand(t, c, "pub s record --key "+key, 0)
+		}
+		c.Nodes()[2].ReplaceVolume()
+		c.Nodes()[2].Start()
+		c.AwaitInSync()
+
+		text, err := json.Marshal(settings.ContextFile{Admin: west.Config.Admin.Listen, Tenant: simcluster.Tenant, Token: c.Token, CAFile: c.CAFile})
+		testkit.Must(t, err)
+		source := filepath.Join(t.TempDir(), "west.yaml")
+		testkit.Must(t, os.WriteFile(source, text, 0o600))
+		cmd := startSimCommand(t, c, simcluster.ClientHost, "mirror export s --source "+source)
+		status, want := <-cmd.status, "every shard except the lost shards"
+		if status != 1 || !strings.Contains(cmd.err.String(), want) || !strings.Contains(cmd.out.String(), `"record"`) {
+			t.Errorf("mirror export: got status %d, %q and %q, want 1, records and %q", status, cmd.out.String(), cmd.err.String(), want)
 		}
 	})
 }

@@ -38,6 +38,9 @@ destination has written since.`,
 		if err == nil {
 			err = a.printExtra(ctx, a.env.Stdout, extra)
 		}
+		if err == nil && len(extra.Lost) > 0 { // a script must not continue with a resync
+			err = fmt.Errorf("the output has every shard except the lost shards %v", extra.Lost)
+		}
 		if err != nil {
 			return fmt.Errorf("export %s: %w", m.Streams[0], err)
 		}
