@@ -118,6 +118,8 @@ func TestTokenThatMayOnlyPublishStillPublishesAnExportAndIsWarned(t *testing.T) 
 	east, west := failOver(t, "--compaction")
 	export := east.run(t, 0, "", "mirror", "export", "prices", "--source", west.contextFile()).out.String()
 	token := west.run(t, 0, "", "token", "mint", "--subject", "script", "--perm", "stream.publish:stream:dev/default/prices").out.String()
+	west.run(t, 1, export, "pub", "prices", "--from-json", "--overwrite", "none", "--token", strings.TrimSpace(token))
+	west.wantValues(t, "after the refusal", "a=west b=west d=1 e=1 f=1")
 	printed := west.run(t, 0, export, "pub", "prices", "--from-json", "--quiet", "--token", strings.TrimSpace(token)).err.String()
 	if want := "replace any newer value"; strings.Count(printed, want) != 1 {
 		t.Errorf("warnings: got %q, want %q once", printed, want)

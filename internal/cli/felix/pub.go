@@ -20,7 +20,9 @@ type pubOptions struct {
 	rate      float64
 	quiet     bool
 	overwrite string
-	progress  *failbackProgress // set only by `felix mirror failback`
+	// checksAreOptional lets an export be published although the token may not look for newer values.
+	checksAreOptional bool
+	progress          *failbackProgress // set only by `felix mirror failback`
 }
 
 func (a *app) pubCommand() *cobra.Command {
@@ -46,7 +48,8 @@ timestamps are not copied.
 The output of 'felix mirror export' for a compacted stream never replaces a newer value. Only the last record of each
 key is published, and only if the destination has not written that key since. A key without any record there is skipped
 once its tombstone could have expired, and the exit status is then 1. Each skipped key is printed. --overwrite publishes
-them anyway. These checks need the permission to subscribe. Without it, the command warns and checks nothing.
+them anyway. These checks need the permission to subscribe. Without it, the command warns and checks nothing,
+or fails if you pass --overwrite none or absent.
 
 A single RECORD of "-" also reads standard input. To publish a dash, write "-- -".
 
@@ -89,7 +92,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
 		if err != nil {
 			return err
 		}
-		o.args = args[1:]
+		o.args, o.checksAreOptional = args[1:], !f.Changed("overwrite")
 		o.key, o.keyed = []byte(key), cmd.Flags().Changed("key")
 		if o.headers, err = parseHeaders(*headers); err != nil {
 			return err

@@ -209,10 +209,9 @@ func (g *failbackGuard) flush(ctx context.Context, publish func(inputRecord) err
 }
 
 // continuesUnchecked reports whether the records are published although their lookup has failed, and warns of that.
-// A script for 0.5.0 can have a token that may only publish, and must keep working. `felix mirror failback` fails instead.
+// A script for 0.5.0 can have a token that may only publish, and must keep working. It has no --overwrite.
 func (g *failbackGuard) continuesUnchecked(err error) bool {
-	isFailbackCommand := g.options.progress != nil
-	if g.unchecked = errors.Is(err, client.ErrForbidden) && !isFailbackCommand; g.unchecked {
+	if g.unchecked = errors.Is(err, client.ErrForbidden) && g.options.checksAreOptional; g.unchecked {
 		g.warn("warning: the token may not subscribe to %s, so the records are not checked and replace any newer value or deletion there; "+
 			"to keep those, use a token that also has stream.subscribe", g.stream)
 	}
