@@ -27,6 +27,7 @@ func (a *app) warnBeforeDeletion(ctx context.Context, q adminClient, names ...ad
 	for _, name := range names {
 		st, err := describeEntry(ctx, q, name)
 		if err != nil && !errors.As(err, new(*admin.Error)) {
+			warnings = append(warnings, fmt.Sprintf("could not check for lost shards, which cannot return after the deletion: %v", err))
 			break // the broker does not respond
 		}
 		if warning := lostshard.Warning(&st, formatStream(name.Namespace, name.Stream), "the deletion"); warning != "" {

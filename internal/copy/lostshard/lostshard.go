@@ -8,6 +8,9 @@ import (
 	"felix.dev/felix/internal/text/usertext"
 )
 
+// ReturnAdvice says how lost shards return. A description does not show whether an earlier change prevents that.
+const ReturnAdvice = "If the stream has not been promoted, demoted or given more shards since the loss, start their broker on their old volume to get them back."
+
 // Of returns the lost shards of a stream, which may be nil.
 func Of(st *admin.Stream) (shards []uint32) {
 	if st == nil {
@@ -28,6 +31,5 @@ func Warning(st *admin.Stream, subject, change string) string {
 	if len(lost) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the lost shards %v of %s cannot return after %s. To get them back, first start their broker on its old volume. Otherwise %s",
-		lost, subject, change, usertext.ExportLostShards)
+	return fmt.Sprintf("the lost shards %v of %s cannot return after %s. %s Otherwise %s", lost, subject, change, ReturnAdvice, usertext.ExportLostShards)
 }

@@ -74,15 +74,13 @@ func (p pair) unavailableShard() string {
 
 // lostShardAdvice returns how to recover from the other cluster if only one stream of a pair has lost shards, or "".
 func (p pair) lostShardAdvice() string {
-	const volumeFirst = "; if it still exists, start its broker on it, which loses nothing; otherwise "
+	const volumeFirst = "the shards %v of the %s are lost. " + lostshard.ReturnAdvice + " Otherwise "
 	switch source, target := lostshard.Of(p.src), lostshard.Of(p.dst); {
 	case p.src == nil || p.dst == nil:
 	case len(source) > 0 && len(target) == 0:
-		return fmt.Sprintf("the source has lost the shards %v with a volume", source) + volumeFirst +
-			"the standby can have their only copy, and 'felix mirror promote --force' makes it writable"
+		return fmt.Sprintf(volumeFirst, source, "source") + "the standby can have their only copy, and 'felix mirror promote --force' makes it writable"
 	case len(target) > 0 && len(source) == 0:
-		return fmt.Sprintf("the standby has lost the shards %v with a volume", target) + volumeFirst +
-			"'felix mirror resync' copies the source again"
+		return fmt.Sprintf(volumeFirst, target, "standby") + "'felix mirror resync' copies the source again"
 	}
 	return ""
 }

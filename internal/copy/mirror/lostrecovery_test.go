@@ -37,7 +37,7 @@ func TestStatusNamesTheRecoveryOfLostShards(t *testing.T) {
 		reason := both.status(ordersName).Reason
 		before, after, advises := strings.Cut(reason, "'felix mirror ")
 		command, _, _ := strings.Cut(after, "'")
-		if command != c.want || advises && !strings.Contains(before, "start its broker on it") {
+		if command != c.want || advises && !strings.Contains(before, "start their broker on their old volume") {
 			t.Errorf("status with a lost shard in %s: got %q, want the command %q, and the volume before any command", name, reason, c.want)
 		}
 	}

@@ -9,5 +9,5 @@ const SurvivingCopies = "if the volume still exists, start its broker on it or r
 	"(see docs/operations/troubleshooting.md#before-you-delete-a-stream)"
 
 // ExportLostShards is the advice for lost shards that can no longer return.
-const ExportLostShards = "keep their volume if it still exists, and save their records with 'felix export --data DIRECTORY STREAM' " +
+const ExportLostShards = "keep their volume if it still exists, and save their records with 'felix export --data DIRECTORY STREAM -o json', or a cache's keys with --state " +
 	"(see docs/operations/returning-volume.md#changes-that-prevent-a-return)"

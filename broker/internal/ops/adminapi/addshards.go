@@ -166,7 +166,7 @@ func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) (
 				tails[shard.Shard] = resp.Next
 				return nil
 			case !awaitRetry(ctx):
-				return unavailableError("cannot add shards to stream %s until shard %d has been checked for commit state: %v", e.Spec.Name, shard.Shard, err)
+				return unavailableError("cannot add shards to stream %s until shard %d has been checked for commit state: %v%s", e.Spec.Name, shard.Shard, err, a.repeatCaution(e))
 			}
 		}
 	})

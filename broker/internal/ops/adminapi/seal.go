@@ -111,8 +111,10 @@ func (a Streams) sealAll(ctx context.Context, e *catalog.Entry, epoch uint32) ([
 		switch {
 		case err != nil && epoch == 0:
 			return unavailableError("cannot add shards to stream %s while shard %d accepts no writes: %v%s", e.Spec.Name, shard.Shard, err, a.repeatCaution(e))
+		case err != nil && len(a.lostShards(e)) > 0:
+			return pendingError("the addition of shards to stream %s will be cancelled, because it has lost shards and shard %d accepts no writes: %v", e.Spec.Name, shard.Shard, err)
 		case err != nil:
-			return pendingError("shards will be added to stream %s in the background once shard %d accepts writes: %v", e.Spec.Name, shard.Shard, err)
+			return pendingError("shards will be added to stream %s in the background once shard %d accepts writes: %v%s", e.Spec.Name, shard.Shard, err, a.repeatCaution(e))
 		case resp.HasState:
 			return commitStateError(e, shard.Shard)
 		}
