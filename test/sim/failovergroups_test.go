@@ -50,7 +50,7 @@ func (f *failover) createPriceGroups() {
 	}
 	s.within(syncLimit, "create the Kafka group", func(ctx context.Context) error {
 		member := kafkatest.Member{Client: s.kafkaClient(), Group: pricesGroup}
-		defer member.Client.Close()
+		defer member.Close()
 		return member.Commit(ctx, kafkatest.Partition{Topic: pricesStream}, 0)
 	})
 }
@@ -142,7 +142,7 @@ func (f *failover) consumeWithKafka() {
 	s, received, began := f.primary, map[price]bool{}, time.Now()
 	member := &kafkatest.Member{Client: s.kafkaClient(), Group: pricesGroup}
 	s.within(syncLimit, "the Kafka group in "+s.label, func(ctx context.Context) error {
-		defer member.Client.Close()
+		defer member.Close()
 		for shard := range f.prices.shards {
 			if err := drainPartition(ctx, member, kafkatest.Partition{Topic: pricesStream, Index: int32(shard)}, received); err != nil {
 				return err
@@ -160,7 +160,7 @@ func drainPartition(ctx context.Context, member *kafkatest.Member, p kafkatest.P
 		if err != nil {
 			return err
 		}
-		records, _, err := member.Client.Fetch(ctx, p, max(offset, 0), 0)
+		records, _, err := member.Fetch(ctx, p, max(offset, 0), 0)
 		if len(records) == 0 {
 			return err
 		}
