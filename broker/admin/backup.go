@@ -48,6 +48,9 @@ type ShardRef struct {
 	Epoch uint64
 	// Source is the LogPage.Compaction of the records that ImportLog appends to a standby.
 	Source LogCompaction
+	// MessageIDsEnd is the offset up to which the caller has imported the message IDs of those records. From that offset on,
+	// the standby deletes any IDs that it has for them.
+	MessageIDsEnd uint64
 }
 
 // LogPage is a page of consecutive records from a shard's log.
@@ -63,6 +66,8 @@ type LogPage struct {
 	// Shards and SealedEpoch are the stream's shard count and the shard's newest seal after the read. Both are 0 if
 	// a power loss may still remove the records.
 	Shards, SealedEpoch uint32
+	// HasMessageIDs reports whether the shard had message IDs after the read. Releases before 0.6.0 never set it.
+	HasMessageIDs bool
 }
 
 // RestoreRequest is a request to begin or resume the restore of a stream.
@@ -232,6 +237,9 @@ func (s *Server) readLog(w http.ResponseWriter, r *http.Request, shard ShardRef)
 	w.Header().Set(oldestHeader, strconv.FormatUint(page.OldestOffset, 10))
 	if page.HasState {
 		w.Header().Set(stateHeader, "true")
+	}
+	if page.HasMessageIDs {
+		w.Header().Set(messageIDsHeader, "true")
 	}
 	if page.Shards > 0 {
 		w.Header().Set(shardsHeader, strconv.FormatUint(uint64(page.Shards), 10))

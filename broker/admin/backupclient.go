@@ -45,7 +45,8 @@ func (c *Client) ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogP
 	}
 	return LogPage{
 		OldestOffset: oldest, NextOffset: next, Records: body, HasState: h.Get(stateHeader) == "true", Compaction: compaction,
-		Shards: uint32(shards), SealedEpoch: uint32(sealed),
+		HasMessageIDs: h.Get(messageIDsHeader) == "true",
+		Shards:        uint32(shards), SealedEpoch: uint32(sealed),
 	}, nil
 }
 

@@ -45,8 +45,9 @@ const (
 )
 
 const (
-	shardsHeader = "Felix-Shards"
-	sealHeader   = "Felix-Sealed-Epoch"
+	shardsHeader     = "Felix-Shards"
+	sealHeader       = "Felix-Sealed-Epoch"
+	messageIDsHeader = "Felix-Has-Message-Ids"
 
 	boundsPattern = streamPattern + "/shards/{shard}/bounds"
 
@@ -62,7 +63,7 @@ func (s ShardRef) query() url.Values {
 	q := url.Values{"incarnation": {s.Incarnation}}
 	for name, v := range map[string]uint64{
 		"epoch": s.Epoch, "wait_for": s.WaitFor, "wait_ms": uint64(s.Wait.Milliseconds()), "max_bytes": uint64(s.MaxBytes),
-		"point": s.Source.Point, "cleaned": s.Source.Cleaned, "purged": s.Source.Purged,
+		"point": s.Source.Point, "cleaned": s.Source.Cleaned, "purged": s.Source.Purged, "message_ids_end": s.MessageIDsEnd,
 	} {
 		if v != 0 {
 			q.Set(name, strconv.FormatUint(v, 10))
@@ -83,6 +84,7 @@ func (s *ShardRef) parseQuery(q url.Values) (err error) {
 	s.Incarnation, s.Epoch, s.WaitFor = q.Get("incarnation"), number("epoch"), number("wait_for")
 	s.Wait = time.Duration(min(number("wait_ms"), uint64(maxLogWait.Milliseconds()))) * time.Millisecond
 	s.MaxBytes = int(min(number("max_bytes"), maxPageBytes))
+	s.MessageIDsEnd = number("message_ids_end")
 	s.Source = LogCompaction{Point: number("point"), Cleaned: number("cleaned"), Purged: number("purged")}
 	return err
 }

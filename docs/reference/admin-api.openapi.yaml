@@ -249,6 +249,9 @@ paths:
             Felix-Has-State:
               description: Present if the shard also has state.
               schema: {type: boolean}
+            Felix-Has-Message-Ids:
+              description: Present if the shard had message IDs after the read.
+              schema: {type: boolean}
             Felix-Next-Offset:
               description: Committed mark.
               schema: {type: integer, format: uint64}
@@ -275,6 +278,10 @@ paths:
         - name: purged
           in: query
           description: For a standby, this mark of the page's Felix-Compaction header.
+          schema: {type: integer, format: uint64}
+        - name: message_ids_end
+          in: query
+          description: For a standby, the offset up to which the caller has imported the message IDs of these records. The standby deletes any IDs that it has for the later records.
           schema: {type: integer, format: uint64}
       requestBody:
         description: Records in the backup format that expand to at most 16 MiB. Records that the shard already has are ignored.

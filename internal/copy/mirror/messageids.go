@@ -25,14 +25,13 @@ type idCopy struct {
 }
 
 // copyIDs copies the message IDs up to the end of a page, ahead of its records, so that a forced promotion at any moment
-// finds them. It makes no request for a shard that is listed without IDs, and catches up once it has some. Until the
-// standby has compared its log with the source's, it copies only the page's own IDs, because the source may have diverged.
+// finds them. It makes no request for a shard without IDs. Until the standby has compared its log with the source's, it
+// copies only the page's own IDs, because the source may have diverged.
 //
 // It fails while either shard is unavailable, so that the records wait. Records matter more than their IDs, so it skips
 // the IDs after a lasting refusal: a broker is too old, or the standby has no memory for them.
 func (c *shardCopy) copyIDs(ctx context.Context, p *page, compared bool) error {
-	listed, available := shardOf(c.latest.Load().src, int(c.src.Shard))
-	if mayHaveIDs := listed.StateBytes["message_ids"] > 0 || !available; !mayHaveIDs {
+	if !p.HasMessageIDs {
 		c.ids.failure.note(nil)
 		return nil
 	}
@@ -54,7 +53,9 @@ func (c *shardCopy) copyIDs(ctx context.Context, p *page, compared bool) error {
 		case len(ids) == 0:
 			c.ids.next.From = p.end
 		default:
-			err = c.storeIDs(ctx, ids)
+			if err = c.storeIDs(ctx, ids); err == nil {
+				p.idsEnd = c.ids.next.From
+			}
 		}
 	}
 	isOutage := adminretry.IsTransient(err) && !hasReason(err, reasonMemoryFull)

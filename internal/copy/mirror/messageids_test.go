@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,10 +45,13 @@ func (r *region) wantDuplicates(ids, want string) {
 	}
 }
 
-// wantRetryStoredOnce repeats the publish of one message ID, and then counts its records.
+// wantRetryStoredOnce publishes a record whose payload is its message ID, and then counts the records with that payload.
 func (r *region) wantRetryStoredOnce(id string) {
 	r.t.Helper()
-	r.duplicatesAmong(id)
+	c := r.Client()
+	defer c.Close()
+	_, err := c.Publish(r.t.Context(), ordersStream, client.Message{ID: id, Payload: []byte(id)})
+	testkit.Must(r.t, err)
 	all, err := r.records(r.t.Context())
 	testkit.Must(r.t, err)
 	stored := slices.DeleteFunc(slices.Clone(all), func(record string) bool { return !strings.HasSuffix(record, id) })
@@ -125,19 +127,40 @@ func TestFormerSourceFollowsTheIDsOfItsSuccessor(t *testing.T) {
 }
 
 func TestIDsOfARolledBackSourceAreForgotten(t *testing.T) {
-	withRegions(t, func(t *testing.T, east, west *region) {
-		west.copyOnce(east)
-		volume := east.SnapshotVolume()
-		east.wantDuplicates("A", "")
-		west.copyIDsWithoutRecords(east)
-		east.Kill()
-		east.RestoreVolume(volume)
-		east.Start()
-		east.publish("another record at that offset")
-		west.copyOnce(east)
-		west.mustRun(east, Runbook.Force, "")
-		west.wantDuplicates("A", "")
-	})
+	// Before the rollback, the source stores the earlier IDs and then A. Afterwards it has the other record and the later IDs.
+	for name, c := range map[string]struct {
+		earlier, later string
+		other, trim    bool
+	}{
+		"no IDs":           {other: true},
+		"no later ID":      {earlier: "Z", other: true},
+		"an ID in place":   {earlier: "Z", later: "B"},
+		"an ID after it":   {earlier: "Z", other: true, later: "B"},
+		"a trimmed record": {other: true, trim: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRegions(t, func(t *testing.T, east, west *region) {
+				east.wantDuplicates(c.earlier, "")
+				west.copyOnce(east)
+				volume := east.SnapshotVolume()
+				east.wantDuplicates("A", "")
+				west.copyIDsWithoutRecords(east)
+				east.Kill()
+				east.RestoreVolume(volume)
+				east.Start()
+				if c.other {
+					east.publish("another record at that offset")
+				}
+				if c.trim {
+					east.trim(4)
+				}
+				east.wantDuplicates(c.later, "")
+				west.copyOnce(east)
+				west.mustRun(east, Runbook.Force, "")
+				west.wantDuplicates("A"+c.earlier+c.later, c.earlier+c.later)
+			})
+		})
+	}
 }
 
 func TestIDsOfADivergedSourceAreNotCopied(t *testing.T) {
@@ -201,31 +224,62 @@ func TestRecordsWaitForTheirIDsWhileTheStandbyFails(t *testing.T) {
 	})
 }
 
-// A listing can be seconds older than the election that made the shard readable again.
-func TestIDsAreCopiedFromAShardThatIsListedAsUnavailable(t *testing.T) {
+func TestFirstIDsOfAShardPrecedeTheirRecords(t *testing.T) {
 	withRegions(t, func(t *testing.T, east, west *region) {
-		west.copyOnce(east)
-		east.wantDuplicates("A", "")
-		stateBytes := regexp.MustCompile(`"state_bytes": ?\{[^}]*\}`)
-		source := east.intercepted(func(req *http.Request) (*http.Response, error) {
-			if !strings.HasSuffix(req.URL.Path, "/streams") {
-				return nil, nil
+		var imports atomic.Int32
+		forward := west.intercepted(func(req *http.Request) (*http.Response, error) {
+			if imports.Load() > 0 { // the mirror cannot catch up later
+				return nil, errors.New("the link failed")
 			}
-			response, err := east.api.HTTP.Transport.RoundTrip(req)
-			if err != nil {
-				return nil, err
+			if isImportOf(req, "first") {
+				imports.Add(1)
 			}
-			defer response.Body.Close()
-			body, err := io.ReadAll(response.Body)
-			response.Body = io.NopCloser(bytes.NewReader(stateBytes.ReplaceAll(body, []byte(`"error":"no leader"`))))
-			return response, err
-		})
-		forward := west.follow(source)
+			return nil, nil
+		}).follow(east)
+		west.awaitRecordsOf(east)
+		east.wantRetryStoredOnce("first")
 		west.awaitRecordsOf(east)
 		forward.stop()
 		west.mustRun(east, Runbook.Force, "")
-		west.wantRetryStoredOnce("A")
+		west.wantRetryStoredOnce("first")
 	})
+}
+
+// A second mirror, as in a rolling update, starts between the import of a page's IDs and that of its records.
+func TestStartOfAnotherMirrorRetainsTheIDsInFlight(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		east.wantRetryStoredOnce("late")
+		st, err := west.api.Stream(t.Context(), ordersName)
+		testkit.Must(t, err)
+		forward := west.observed(func(req *http.Request) {
+			if !isImportOf(req, "late") {
+				return
+			}
+			for i := range st.Shards {
+				ref := admin.ShardRef{Name: ordersName, Incarnation: st.Incarnation, Shard: uint32(i), Epoch: st.Mirror.Epoch}
+				_, endErr := west.api.ImportLog(t.Context(), ref, nil)
+				_, idsErr := west.api.ImportStandbyState(t.Context(), ref, admin.ScopeMessageIDs, nil)
+				if err := errors.Join(endErr, idsErr); err != nil {
+					t.Errorf("first requests of another mirror: got %v, want no error", err)
+				}
+			}
+		}).follow(east)
+		west.awaitRecordsOf(east)
+		forward.stop()
+		west.mustRun(east, Runbook.Force, "")
+		west.wantRetryStoredOnce("late")
+	})
+}
+
+// isImportOf reports whether a request imports a record with the payload.
+func isImportOf(req *http.Request, payload string) bool {
+	if !strings.HasSuffix(req.URL.Path, "/log") || req.GetBody == nil {
+		return false
+	}
+	body, _ := req.GetBody()
+	page, _ := io.ReadAll(body)
+	return bytes.Contains(page, []byte(payload))
 }
 
 func TestRecordsAreCopiedIfTheirIDsDoNotFitInMemory(t *testing.T) {

@@ -39,6 +39,7 @@ type page struct {
 
 	space      *reservation
 	start, end uint64    // the standby's end before and after the import
+	idsEnd     uint64    // the standby has the source's message IDs from start to this offset
 	completeAt time.Time // after the import, the standby has every record from before this time
 
 	beginsCompacted bool
@@ -98,7 +99,7 @@ func (c *shardCopy) readPages(ctx context.Context, end uint64, next func(context
 
 func (c *shardCopy) importPages(ctx context.Context, pages <-chan *page, imported func(*page)) error {
 	compared := false
-	c.ids.known = false // the standby has deleted the IDs of an import that failed
+	c.ids.known = false // the IDs of an import that failed may no longer be those of the source
 	for p := range pages {
 		if err := c.copyIDs(ctx, p, compared); err != nil {
 			p.release()
@@ -138,7 +139,7 @@ func (c *shardCopy) standbyEnd(ctx context.Context, slots *semaphore.Weighted) (
 func (c *shardCopy) importPage(ctx context.Context, p *page) error {
 	defer p.release()
 	ref := c.dst
-	ref.Source = p.Compaction
+	ref.Source, ref.MessageIDsEnd = p.Compaction, p.idsEnd
 	return wrap("import records", withSlot(ctx, c.limits.imports, func(ctx context.Context) error {
 		_, err := c.Target.ImportLog(ctx, ref, p.Records)
 		return err

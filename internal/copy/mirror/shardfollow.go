@@ -132,11 +132,8 @@ func (f *shardFollower) next(ctx context.Context, previous *page) (*page, error)
 	if err := sleep.UntilWoken(ctx, sleep.Jitter(pause), f.wake); err != nil {
 		return nil, err
 	}
-	// A request for the standby's end deletes the message IDs of a page whose records are still being imported.
-	if f.imported.Load() == previous {
-		if err := f.checkStandby(ctx); err != nil {
-			return nil, err
-		}
+	if err := f.checkStandby(ctx); err != nil {
+		return nil, err
 	}
 	// The shortest wait omits the overlap unless there are new records.
 	return f.readAfter(ctx, previous, time.Millisecond)

@@ -217,9 +217,21 @@ var regressions = []bug{
 	},
 	{
 		"mirror-deletes-ids-in-flight",
-		scripted("internal/copy/mirror", "TestSlowImportsOfManyShardsRetainTheirIDs"), "internal/copy/mirror/shardfollow.go",
-		"f.imported.Load() == previous",
+		scripted("internal/copy/mirror", "TestStartOfAnotherMirrorRetainsTheIDsInFlight"), "broker/internal/lifecycle/statecopy/messageids.go",
+		"from, err := repairIDs(ctx, shard, view)",
+		"if BUG { _ = settleIDs(ctx, shard, view) }; ${0}",
+	},
+	{
+		"standby-retains-ids-of-other-records",
+		scripted("internal/copy/mirror", "TestIDsOfARolledBackSourceAreForgotten"), "broker/internal/lifecycle/statecopy/messageids.go",
+		"!hasIDsIn(local, from, to)",
 		"${0} || BUG",
+	},
+	{
+		"page-of-ids-replaces-no-pending-id",
+		scripted("internal/copy/mirror", "TestIDsOfARolledBackSourceAreForgotten"), "broker/internal/lifecycle/statecopy/messageids.go",
+		"ok && bytes.Equal(kept, batch.Value)",
+		"${0} || BUG && keep != nil",
 	},
 
 	// The explorer itself.

@@ -1,10 +1,10 @@
 package statecopy
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
-	"math"
 	"slices"
 
 	"felix.dev/felix/internal/base/codec"
@@ -14,9 +14,14 @@ import (
 // Message IDs are state, so the log does not carry them. A mirror copies the IDs of each page of records just before the
 // page, and a standby therefore has the ID of every record whenever it is promoted.
 //
-// An ID without its record is dangerous, because it makes the shard drop the retry that would store the record. Such IDs
-// are at or above the standby's end. They are deleted when a mirror next asks for that end, in case the source then has
-// other records there, and by Settle. A missing ID only permits a duplicate, so in doubt all IDs are deleted.
+// An ID without its record is dangerous, because it makes the shard drop the retry that would store the record. Such
+// pending IDs are at or above the standby's end. Another mirror may be about to import their records, so they stay until
+// one of these events:
+//   - A page of IDs covers their offsets without having them, because the source was rolled back.
+//   - Records are imported at their offsets without a page of IDs. See ForgetPendingIDs.
+//   - Settle prepares a promotion.
+//
+// A missing ID only permits a duplicate, so in doubt all IDs are deleted.
 //
 // The commands do not advance the standby's cursor. Otherwise they would outdate each page of positions while the mirror
 // holds it back. They are idempotent instead, and each stores or deletes whole batches in both tables.
@@ -43,20 +48,22 @@ type idPage struct {
 	incarnation string
 	shard       uint32
 	oldest      uint64 // the source has forgotten the batches below this offset
-	next        uint64 // the end of the range
+	from, next  uint64 // the range
 	changes     []byte // each batch, followed by its IDs in the same order
+
+	batches map[string][]byte // the value of each batch by its key, in a parsed page
 }
 
 func (p *idPage) encode() []byte {
 	b := codec.AppendField([]byte{formatVersion}, []byte(p.incarnation))
-	return append(codec.AppendUvarints(b, uint64(p.shard), p.oldest, p.next), p.changes...)
+	return append(codec.AppendUvarints(b, uint64(p.shard), p.oldest, p.from, p.next), p.changes...)
 }
 
 func parseIDPage(b []byte) (*idPage, error) {
 	d := codec.Decoder{Rest: b}
 	version := d.Byte()
-	p := &idPage{incarnation: string(d.Field()), shard: d.Uvarint32(), oldest: d.Uvarint(), next: d.Uvarint()}
-	p.changes = d.Rest
+	p := &idPage{incarnation: string(d.Field()), shard: d.Uvarint32(), oldest: d.Uvarint(), from: d.Uvarint(), next: d.Uvarint()}
+	p.changes, p.batches = d.Rest, map[string][]byte{}
 	changes, err := shardstate.ParseChanges(p.changes)
 	if err != nil || d.Failed || version != formatVersion {
 		return nil, ErrMalformed
@@ -74,7 +81,7 @@ func parseIDPage(b []byte) (*idPage, error) {
 				return nil, ErrMalformed
 			}
 		}
-		changes = changes[1+len(hashes):]
+		p.batches[batch.Key], changes = batch.Value, changes[1+len(hashes):]
 	}
 	return p, nil
 }
@@ -85,7 +92,7 @@ func ReadIDs(ctx context.Context, shard Shard, self Source, want shardstate.IDRa
 	if err != nil {
 		return nil, err
 	}
-	p := idPage{incarnation: self.Incarnation, shard: self.Shard, next: want.To}
+	p := idPage{incarnation: self.Incarnation, shard: self.Shard, from: want.From, next: want.To}
 	for _, batch := range view.From(shardstate.TableMessageIDAges, "") {
 		p.oldest = batch.Version
 		break
@@ -142,7 +149,10 @@ func (in Import) RunIDs(ctx context.Context, shard Shard) ([]byte, error) {
 		return nil, fmt.Errorf("%w: the page is from shard %d of %.40q, but the standby follows %+v", ErrConflict, p.shard, p.incarnation, in.Source)
 	}
 	// A standby expires no IDs itself. Forgetting comes first, because a new batch can reuse a forgotten ID.
-	if err := forgetBatches(ctx, shard, view, 0, p.oldest); err != nil {
+	if err := forgetBatches(ctx, shard, view, 0, p.oldest, nil); err != nil {
+		return nil, err
+	}
+	if err := forgetBatches(ctx, shard, view, max(p.from, p.oldest, view.Next), p.next, p.batches); err != nil {
 		return nil, err
 	}
 	changes := p.changes
@@ -162,12 +172,15 @@ func load(ctx context.Context, shard Shard, view shardstate.View, privileged boo
 	return err
 }
 
-// forgetBatches deletes the batches that begin in [from, to), with their IDs.
-func forgetBatches(ctx context.Context, shard Shard, view shardstate.View, from, to uint64) error {
+// forgetBatches deletes the batches that begin in [from, to), with their IDs. It retains those that have the same value in keep.
+func forgetBatches(ctx context.Context, shard Shard, view shardstate.View, from, to uint64, keep map[string][]byte) error {
 	var changes []byte
 	for key, batch := range view.From(shardstate.TableMessageIDAges, batchKey(from)) {
 		if batch.Version >= to {
 			break
+		}
+		if kept, ok := keep[key]; ok && bytes.Equal(kept, batch.Value) {
+			continue
 		}
 		if len(changes) >= shardstate.PageBytes {
 			if err := load(ctx, shard, view, true, changes); err != nil {
@@ -183,24 +196,29 @@ func forgetBatches(ctx context.Context, shard Shard, view shardstate.View, from,
 	return load(ctx, shard, view, true, changes)
 }
 
-// HasIDsFrom reports whether a batch of message IDs begins at or above an offset.
-func HasIDsFrom(s *shardstate.State, offset uint64) bool {
-	for range s.From(shardstate.TableMessageIDAges, batchKey(offset)) {
-		return true
+// hasIDsIn reports whether a batch of message IDs begins in [from, to).
+func hasIDsIn(s *shardstate.State, from, to uint64) bool {
+	for _, batch := range s.From(shardstate.TableMessageIDAges, batchKey(from)) {
+		return batch.Version < to
 	}
 	return false
 }
 
-// ForgetIDsWithoutRecords deletes the message IDs at or above a standby's end.
-func ForgetIDsWithoutRecords(ctx context.Context, shard Shard) error {
+// ForgetPendingIDs deletes the pending message IDs in [from, to). Call it before records are imported at offsets that no
+// page of IDs has covered. Any IDs there are from before a rollback of the source, and belong to other records.
+// local is the standby's state on its leader, which usually makes a request unnecessary.
+func ForgetPendingIDs(ctx context.Context, shard Shard, local *shardstate.State, from, to uint64) error {
+	if !hasIDsIn(local, from, to) {
+		return nil
+	}
 	view, err := shard.ReadState(ctx)
 	if err != nil {
 		return err
 	}
-	return forgetBatches(ctx, shard, view, view.Next, math.MaxUint64)
+	return forgetBatches(ctx, shard, view, max(from, view.Next), to, nil)
 }
 
-// repairIDs leaves a standby only IDs that have their record and their batch. It returns an offset above the last batch.
+// repairIDs leaves a standby only IDs that have their batch. It returns an offset above the last batch that is not pending.
 // The tables disagree after an interrupted copy of all state. An ID without a batch would never expire.
 func repairIDs(ctx context.Context, shard Shard, view shardstate.View) (next uint64, _ error) {
 	listed, agree := 0, true
@@ -212,7 +230,7 @@ func repairIDs(ctx context.Context, shard Shard, view shardstate.View) (next uin
 		}
 	}
 	if isComplete(view) || agree && listed == view.Len(shardstate.TableMessageIDs) {
-		return next, forgetBatches(ctx, shard, view, view.Next, math.MaxUint64)
+		return next, nil
 	}
 	var changes []byte
 	for c := range entriesOf(view.State, "", hasMessageIDs) {

@@ -93,7 +93,7 @@ func TestIDCopyFormat(t *testing.T) {
 	page, err := ReadIDs(t.Context(), source, Source{Incarnation: "east", Shard: 7}, want)
 	testkit.Must(t, err)
 	changes := string(shardstate.AppendChanges(nil, idBatch(4, 1)...))
-	if got, want := string(want.Encode())+string(page), "\x03\x02\x09"+"\x01\x04east\x07\x04\x09"+changes; got != want {
+	if got, want := string(want.Encode())+string(page), "\x03\x02\x09"+"\x01\x04east\x07\x04\x02\x09"+changes; got != want {
 		t.Errorf("cursor and page: got %q, want %q", got, want)
 	}
 }

@@ -3,6 +3,7 @@ package statecopy
 import (
 	"context"
 	"errors"
+	"math"
 
 	"felix.dev/felix/internal/format/shardstate"
 )
@@ -22,7 +23,7 @@ func Settle(ctx context.Context, shard Shard) error {
 			return err
 		}
 		if !repaired && !Copied(view) {
-			if _, err := repairIDs(ctx, shard, view); err != nil && !errors.Is(err, shardstate.ErrRole) {
+			if err := settleIDs(ctx, shard, view); err != nil && !errors.Is(err, shardstate.ErrRole) {
 				return err
 			}
 			repaired = true
@@ -51,4 +52,12 @@ func Settle(ctx context.Context, shard Shard) error {
 			return err
 		}
 	}
+}
+
+// settleIDs leaves only the message IDs that have their record and their batch.
+func settleIDs(ctx context.Context, shard Shard, view shardstate.View) error {
+	if _, err := repairIDs(ctx, shard, view); err != nil {
+		return err
+	}
+	return forgetBatches(ctx, shard, view, view.Next, math.MaxUint64, nil)
 }

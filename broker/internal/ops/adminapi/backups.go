@@ -31,7 +31,7 @@ func (a Backups) ReadLog(ctx context.Context, shard admin.ShardRef, from uint64)
 	}
 	resp, err := a.dispatch(ctx, req)
 	return admin.LogPage{
-		OldestOffset: resp.Oldest, NextOffset: resp.Next, Records: resp.Records, HasState: resp.State,
+		OldestOffset: resp.Oldest, NextOffset: resp.Next, Records: resp.Records, HasState: resp.State, HasMessageIDs: resp.IDs,
 		Compaction: admin.LogCompaction(resp.Compaction), Shards: resp.Shards, SealedEpoch: resp.SealedEpoch,
 	}, err
 }
@@ -49,6 +49,7 @@ func (a Backups) ImportLog(ctx context.Context, shard admin.ShardRef, records []
 		return admin.ImportResult{}, adminError(err)
 	}
 	req.Records, req.Source, req.Privileged = records, logCompaction(shard.Source), shard.Privileged
+	req.IDsEnd = shard.MessageIDsEnd
 	resp, err := a.dispatch(ctx, req)
 	return admin.ImportResult{NextOffset: resp.Next}, err
 }

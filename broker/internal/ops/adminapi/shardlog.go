@@ -61,6 +61,7 @@ type logRequest struct {
 	WaitMS    int64           `json:"wait_ms,omitempty"`
 	WaitFor   uint64          `json:"wait_for,omitempty"`
 	RoleEpoch uint64          `json:"mirror_epoch,omitempty"`
+	IDsEnd    uint64          `json:"ids_end,omitempty"`
 	Source    logCompaction   `json:"source,omitzero"`
 	Bounds    admin.LogBounds `json:"bounds,omitzero"`
 }
@@ -69,6 +70,7 @@ type logResponse struct {
 	Oldest  uint64       `json:"oldest"`
 	Next    uint64       `json:"next"`
 	State   bool         `json:"state,omitempty"`
+	IDs     bool         `json:"ids,omitempty"`
 	Cursor  string       `json:"cursor,omitempty"`
 	Records []byte       `json:"records,omitempty"`
 	Error   *admin.Error `json:"error,omitempty"`

@@ -42,7 +42,7 @@ func (req *logRequest) readLog(ctx context.Context, streams *registry.Registry, 
 	if synced, err := s.SyncBelow(end); !synced {
 		return resp, err // a mirror rejects a page without a shard count
 	}
-	resp.SealedEpoch = s.SealedEpoch()
+	resp.SealedEpoch, resp.IDs = s.SealedEpoch(), s.Tables().Len(shardstate.TableMessageIDs) > 0
 	if newest := streams.Stored(req.Name.CatalogName()); newest != nil {
 		resp.Shards = newest.Spec.Shards
 	}

@@ -87,11 +87,6 @@ func (req *logRequest) importPage(ctx context.Context, _ *catalog.Entry, s *back
 		if err := s.ConfirmMark(ctx); err != nil {
 			return err
 		}
-		if statecopy.HasIDsFrom(s.Tables(), s.Mark()) { // their import failed, and the source may now have other records there
-			if err := statecopy.ForgetIDsWithoutRecords(ctx, s.Shard); err != nil {
-				return err
-			}
-		}
 		return describeFinalControlRun(ctx, s) // an earlier import may have been interrupted
 	}
 	records, err := logpage.Parse(req.Records)
@@ -136,7 +131,15 @@ func (req *logRequest) importNext(ctx context.Context, s *backend.Shard, page []
 	if err := storeFollowed(ctx, s, update, nil); err != nil {
 		return 0, err
 	}
-	return s.Archive.Import(ctx, stream.Import{Records: records[:logpage.Fit(records)], Epoch: req.RoleEpoch})
+	return req.appendCopies(ctx, s, end, records[:logpage.Fit(records)])
+}
+
+// appendCopies appends records to a standby that ends at end, and returns its new end.
+func (req *logRequest) appendCopies(ctx context.Context, s *backend.Shard, end uint64, records []seglog.Record) (uint64, error) {
+	if err := statecopy.ForgetPendingIDs(ctx, s.Shard, s.Tables(), max(end, req.IDsEnd), records[len(records)-1].Next()); err != nil {
+		return 0, err
+	}
+	return s.Archive.Import(ctx, stream.Import{Records: records, Epoch: req.RoleEpoch})
 }
 
 // applyCopyRule returns the offsets to store before a page is appended at end. It returns false if the standby may have a
@@ -217,6 +220,6 @@ func (req *logRequest) followBounds(ctx context.Context, e *catalog.Entry, s *ba
 	if err := storeFollowed(ctx, s, update, b.TrimHeaders); err != nil {
 		return err
 	}
-	_, err := s.Archive.Import(ctx, stream.Import{Records: []seglog.Record{seglog.CompactedRecord(end, uint32(b.Oldest-end), 0)}, Epoch: req.RoleEpoch})
+	_, err := req.appendCopies(ctx, s, end, []seglog.Record{seglog.CompactedRecord(end, uint32(b.Oldest-end), 0)})
 	return err
 }
