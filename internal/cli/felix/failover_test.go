@@ -98,6 +98,17 @@ func TestGroupCommandsContinuePastAnUnavailableShard(t *testing.T) {
 	})
 }
 
+func TestKafkaGroupIsDescribedWithItsLostRecords(t *testing.T) {
+	group := &admin.ConsumerGroup{Shards: []admin.ConsumerGroupShard{{Committed: 9, Tail: 9, Lost: 7}}}
+	for format, want := range map[string]string{"table": `LOST *\n.* 7 *\n`, "json": `"lost": ?7`} {
+		var out strings.Builder
+		g := selectedGroup{app: &app{env: Env{Stdout: &out}}, shards: []uint32{0}}
+		if err := g.describeKafkaGroup(format, group); err != nil || !regexp.MustCompile(want).MatchString(out.String()) {
+			t.Errorf("describe as %s: got %q and %v, want %q", format, out.String(), err, want)
+		}
+	}
+}
+
 func TestKafkaGroupIsDescribedWithoutWaitingForAnUnavailableShard(t *testing.T) {
 	testkit.Raced(t)
 	testkit.Long(t)

@@ -245,9 +245,9 @@ func (a *app) groupList() *cobra.Command {
 				fmt.Fprintf(a.env.Stderr, "warning: the list omits %s\n", term.Plural(list.MissingShards, "unavailable shard"))
 			}
 			return printAs(a.env.Stdout, output.value, list, func() *term.Table {
-				t := term.NewTable("STREAM", "GROUP", ">LAG", ">IN-FLIGHT", ">DEAD-LETTERS")
+				t := term.NewTable("STREAM", "GROUP", ">LAG", ">IN-FLIGHT", ">DEAD-LETTERS", "?LOST")
 				for _, g := range list.Groups {
-					t.Row(formatStream(g.Namespace, g.Stream), g.Group, g.Lag, g.InFlight, g.DeadLetters)
+					t.Row(formatStream(g.Namespace, g.Stream), g.Group, g.Lag, g.InFlight, g.DeadLetters, term.UnlessZero(g.Lost))
 				}
 				return t
 			})

@@ -83,18 +83,18 @@ func (g selectedGroup) findListed(ctx context.Context) (_ *admin.ConsumerGroup, 
 
 // describeKafkaGroup prints the selected shards of a Kafka group. It then fails if one of them is unavailable.
 func (g selectedGroup) describeKafkaGroup(format string, group *admin.ConsumerGroup) error {
-	rows, t := []groupShard{}, term.NewTable(">SHARD", ">COMMITTED", ">TAIL", ">LAG")
+	rows, t := []groupShard{}, term.NewTable(">SHARD", ">COMMITTED", ">TAIL", ">LAG", "?LOST")
 	var missing []string
 	for _, shard := range g.shards {
 		i := slices.IndexFunc(group.Shards, func(k admin.ConsumerGroupShard) bool { return k.Shard == shard })
 		if i < 0 {
-			t.Row(shard, "-", "-", "-")
+			t.Row(shard, "-", "-", "-", "")
 			missing = append(missing, fmt.Sprint(shard))
 			continue
 		}
 		k := group.Shards[i]
-		rows = append(rows, groupShard{Shard: shard, Committed: k.Committed, Tail: k.Tail, Lag: k.Lag})
-		t.Row(shard, k.Committed, k.Tail, k.Lag)
+		rows = append(rows, groupShard{Shard: shard, Committed: k.Committed, Tail: k.Tail, Lag: k.Lag, Lost: k.Lost})
+		t.Row(shard, k.Committed, k.Tail, k.Lag, term.UnlessZero(k.Lost))
 	}
 	if len(rows) == 0 {
 		return errors.New(describeUnavailable(missing))

@@ -51,6 +51,14 @@ func NewKubectlTable(columns ...string) *Table {
 	return t
 }
 
+// UnlessZero returns the cell for a count, which is empty for 0 so that its column can be hidden.
+func UnlessZero(count uint64) any {
+	if count == 0 {
+		return ""
+	}
+	return count
+}
+
 func (t *Table) isColumnEmpty(column int) bool {
 	return !slices.ContainsFunc(t.rows, func(r table.Row) bool { return column < len(r) && r[column] != t.blank })
 }

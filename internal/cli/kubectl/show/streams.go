@@ -44,10 +44,10 @@ func ConsumerGroups(w io.Writer, all []admin.ConsumerGroup) {
 	if len(all) == 0 {
 		fmt.Fprintln(w, "no consumer groups")
 	}
-	t := term.NewKubectlTable("STREAM", "GROUP", "LAG", "IN-FLIGHT", "DEAD-LETTERS")
+	t := term.NewKubectlTable("STREAM", "GROUP", "LAG", "IN-FLIGHT", "DEAD-LETTERS", "LOST")
 	for i := range all {
 		g := &all[i]
-		t.Row(g.Name, g.Group, g.Lag, g.InFlight, g.DeadLetters)
+		t.Row(g.Name, g.Group, g.Lag, g.InFlight, g.DeadLetters, term.UnlessZero(g.Lost))
 	}
 	fmt.Fprint(w, t)
 }
