@@ -6,6 +6,7 @@ import (
 
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/internal/ops/adminapi"
+	"felix.dev/felix/broker/internal/ops/consistency"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/vfs"
 )
@@ -33,7 +34,7 @@ func (m *member) deleteQuarantined() error {
 		return errors.New("the broker is still starting, and may need its quarantined data; retry when it is ready")
 	}
 	if err := m.salvage.CheckDeletable(); err != nil {
-		return err
+		return consistency.Refusal(err)
 	}
 	dirs, err := m.scanQuarantine()
 	for _, dir := range dirs {

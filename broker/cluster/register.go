@@ -28,12 +28,22 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 		}
 		if time.Since(lastLogged) > waitLogInterval {
 			lastLogged = time.Now()
-			c.cfg.Log.Info("failed to join the cluster; retrying", "tried", strings.Join(failures, "; "))
+			c.logJoinFailure(strings.Join(failures, "; "))
 		}
 		if err := sleep.For(ctx, c.retryDelaySince(began)); err != nil {
 			return 0, fmt.Errorf("no broker accepted the join request: %s: %w", strings.Join(failures, "; "), err)
 		}
 	}
+}
+
+// logJoinFailure warns if the directory is new. Without a majority, no broker can tell it that it replaces an earlier one.
+func (c *Cluster) logJoinFailure(tried string) {
+	if c.cfg.Book.Cluster() != "" {
+		c.cfg.Log.Info("failed to join the cluster; retrying", "tried", tried)
+		return
+	}
+	c.cfg.Log.Warn("failed to join the cluster with a new data directory; retrying. If this broker has run before, a mount may be missing: "+
+		"stop the broker and start it on its previous directory", "tried", tried)
 }
 
 // registerOnce sends one join request to each known peer and join address, until one succeeds or fails permanently.

@@ -177,6 +177,21 @@ func TestDurableShardsReturnAfterAMissingMount(t *testing.T) {
 	})
 }
 
+func TestEmptyBrokerThatCannotJoinWarnsOfAMissingMount(t *testing.T) {
+	withVolumeEnv(t, func(t *testing.T, e *volumeEnv) {
+		for _, n := range e.c.Nodes() {
+			if n != e.a && n != e.z {
+				n.Kill()
+			}
+		}
+		e.swap(nil)
+		e.z.Launch()
+		time.Sleep(time.Minute)
+		e.wantLogged("level=WARN msg=\"failed to join the cluster with a new data directory")
+		e.z.Kill()
+	})
+}
+
 func TestShardsOfBothDirectoriesReturn(t *testing.T) {
 	withVolumeEnv(t, func(t *testing.T, e *volumeEnv) {
 		intact := e.startOn(nil)
@@ -240,8 +255,9 @@ func TestCorruptQuarantinedLogIsReportedAndCanBeSkipped(t *testing.T) {
 		e.wantLogged("a lost shard cannot return to service")
 		remedy := "move the files of " + path.Dir(files[0]) + " elsewhere"
 		e.wantLogged(remedy)
-		if err := e.a.Admin().DeleteQuarantined(t.Context(), "z", ""); err == nil || !strings.Contains(err.Error(), remedy) {
-			t.Errorf("delete the quarantine: got %v, want an error with %q", err, remedy)
+		err = e.a.Admin().DeleteQuarantined(t.Context(), "z", "")
+		if refused, ok := errors.AsType[*admin.Error](err); !ok || refused.Retry != admin.RetryFatal || !strings.Contains(refused.Message, remedy) {
+			t.Errorf("delete the quarantine: got %v, want a fatal error with %q", err, remedy)
 		}
 
 		e.z.Stop()

@@ -268,9 +268,13 @@ func (s *Service) takeOver(ctx context.Context, src *local.Source, k lostShard) 
 	if err := s.propose(ctx, catalog.FinishMove{MoveShard: move}); err != nil {
 		return err
 	}
+	newest := any("none")
+	if found.NewestMicros != 0 {
+		newest = time.UnixMicro(found.NewestMicros).UTC()
+	}
 	s.Env.Log.Warn("a lost shard has returned. If its files are from a snapshot or a backup, it reuses the offsets that were assigned later: "+
 		"reset subscribers that are beyond its next offset", "stream", e.Spec.Name.String(), "shard", k.index, "from", k.dirs[0],
-		"next_offset", found.Next, "newest_record", time.UnixMicro(found.NewestMicros).UTC())
+		"next_offset", found.Next, "newest_record", newest)
 	return nil
 }
 

@@ -111,6 +111,11 @@ func register[Q, R any](cfg Config, name string, local func(context.Context, Q) 
 	}
 }
 
+// Refusal marks an error of Config.DeleteQuarantined after which nothing was deleted, and a retry would not help.
+func Refusal(cause error) error {
+	return &peer.Error{Code: peer.CodeBadRequest, Message: cause.Error()}
+}
+
 // DeleteQuarantined implements admin.Consistency.
 func (s *Service) DeleteQuarantined(ctx context.Context, node string) error {
 	if _, ok := s.cfg.Catalog().Broker(node); !ok {
@@ -118,7 +123,11 @@ func (s *Service) DeleteQuarantined(ctx context.Context, node string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, deleteTimeout)
 	defer cancel()
-	if _, err := s.deleteQuarantined(ctx, node, struct{}{}); err != nil {
+	_, err := s.deleteQuarantined(ctx, node, struct{}{})
+	if refused, ok := errors.AsType[*peer.Error](err); ok && refused.Code == peer.CodeBadRequest {
+		return &admin.Error{Code: admin.CodeRefused, Retry: admin.RetryFatal, Message: fmt.Sprintf("broker %s: %s", node, refused.Message)}
+	}
+	if err != nil {
 		return &admin.Error{Code: admin.CodeRefused, Retry: admin.RetryOutcomeUnknown, Message: fmt.Sprintf("broker %s: %v", node, err)}
 	}
 	return nil
