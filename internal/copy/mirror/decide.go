@@ -163,7 +163,7 @@ func decideMissing(src *admin.Stream) verdict {
 	case src.Restore.Pending:
 		return idle(mirrorstatus.Pending, "the restore of the source is incomplete")
 	case src.Mirror.Standby:
-		return idle(mirrorstatus.Pending, "the source is itself a standby")
+		return idle(mirrorstatus.Pending, "the source is itself a standby; if its own source was deleted, 'felix mirror status'"+inOtherCluster+" shows what to do")
 	case isDrill(src):
 		return idle(mirrorstatus.Pending, "the other cluster's stream is in a drill, and is not copied")
 	}
@@ -270,7 +270,8 @@ func (p pair) discardAdvice() string {
 	case logShards(p.dst) == 0:
 		return "discard it with 'felix mirror resync'"
 	}
-	return "save its extra records with 'felix mirror export', and then discard them with 'felix mirror resync'"
+	return "save its extra records with 'felix mirror export', publish those that production needs (see docs/operations/mirroring.md#failing-back), " +
+		"and then discard them with 'felix mirror resync'"
 }
 
 // abortAdvice returns "" if the demoted stream's release or format version cannot abort a switch.

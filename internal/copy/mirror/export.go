@@ -65,10 +65,21 @@ func (r Runbook) FindExtra(ctx context.Context, name admin.Name) (*Extra, error)
 		}
 		if shard, _ := shardOf(p.dst, i); !known && shard.NextOffset > shard.OldestOffset {
 			extra.Exact = false
-			adminretry.Noticef(ctx, "the clusters do not show where shard %d began to differ, so all its records are exported", i)
+			adminretry.Noticef(ctx, "%s", wholeShardNotice(p, i))
 		}
 	}
 	return extra, nil
+}
+
+// wholeShardNotice explains why an export has all records of a shard.
+func wholeShardNotice(p pair, i int) string {
+	_, available := shardOf(p.src, i)
+	exists := i < logShards(p.src) && !slices.Contains(lostshard.Of(p.src), uint32(i))
+	if exists && !available {
+		return fmt.Sprintf("warning: shard %d of the other cluster is unavailable, so all its records are exported; "+
+			"export again when it is available, because publishing this export would repeat records", i)
+	}
+	return fmt.Sprintf("the clusters do not show where shard %d began to differ, so all its records are exported", i)
 }
 
 func tombstoneLifetime(st *admin.Stream) time.Duration {

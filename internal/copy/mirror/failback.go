@@ -11,7 +11,8 @@ import (
 	"felix.dev/felix/internal/copy/lostshard"
 )
 
-const failbackWarning = `Consumer groups in production process the published records. Do not name a stream whose records they produce again.`
+const failbackWarning = `Consumer groups in production process the published records. Do not name a stream whose records they produce again,
+or whose publishers have sent them again: such records are stored twice, even if they had message IDs.`
 
 // checkFailback returns an error unless a failover has made the target's stream read-only, and its successor accepts writes.
 func checkFailback(p pair) error {
@@ -59,6 +60,9 @@ func (r Runbook) previewFailback(ctx context.Context, p pair, rescue func(contex
 	}
 	if !slices.Equal(extra.Lost, lostshard.Of(p.dst)) {
 		return Plan{}, errLostShardsChanged
+	}
+	if problem := unavailableShard(p.src, "source", lostshard.Of(p.src)...); problem != "" && !extra.Exact {
+		return Plan{}, fmt.Errorf("%s; repeat the command when it is available, because production may already have some of the records", problem)
 	}
 	if !extra.Exact {
 		return Plan{}, errors.New("production may already have some of the records; review the output of 'felix mirror export', publish it with 'felix pub --from-json', and run 'felix mirror resync'")

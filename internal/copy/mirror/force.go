@@ -197,8 +197,8 @@ func forceEffects(p pair, newest, now time.Time, lacksKeys bool) (effects []stri
 	if p.dst.Mirror.Demoted {
 		add("it was demoted, and its successor in the other cluster may accept writes")
 	}
-	lostShards := len(lostshard.Of(p.src)) > 0 || len(lostshard.Of(p.dst)) > 0
-	if canSwitch := reachable && !lostShards && decide(p).copies; canSwitch && logShards(p.dst) > 0 {
+	canSwitch := reachable && !p.hasLostShards() && decide(p).copies
+	if canSwitch && logShards(p.dst) > 0 {
 		add("the source responds, so a promotion without --force would lose nothing")
 	}
 	return withLostShards(effects, p.dst, "the target", "the promotion")

@@ -72,6 +72,8 @@ func (p pair) unavailableShard() string {
 	return cmp.Or(unavailableShard(p.src, "source"), unavailableShard(p.dst, "target"))
 }
 
+func (p pair) hasLostShards() bool { return len(lostshard.Of(p.src))+len(lostshard.Of(p.dst)) > 0 }
+
 // lostShardAdvice returns how to recover from the other cluster if only one stream of a pair has lost shards, or "".
 func (p pair) lostShardAdvice() string {
 	const volumeFirst = "the shards %v of the %s are lost. " + lostshard.ReturnAdvice + " Otherwise "

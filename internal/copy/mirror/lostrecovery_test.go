@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -11,7 +10,6 @@ import (
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 func TestStatusNamesTheRecoveryOfLostShards(t *testing.T) {
@@ -45,15 +43,8 @@ func TestStatusNamesTheRecoveryOfLostShards(t *testing.T) {
 
 func TestFailbackSavesTheShardsThatAreNotLost(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := simcluster.Start(t, 3)
-		regionOf := func(n *simcluster.Node) *region {
-			r := &region{Node: n, t: t, api: n.Admin()}
-			r.api.HTTP.Transport = &http.Transport{DialContext: c.Net.Host(simcluster.ClientHost).DialContext}
-			t.Cleanup(r.api.HTTP.CloseIdleConnections)
-			return r
-		}
+		c, east, west := startClusterAndStandalone(t)
 		replaced := c.Nodes()[2]
-		east, west := regionOf(c.Nodes()[0]), regionOf(c.AddStandalone("west").Start())
 		east.create(admin.StreamSpec{Name: ordersName, Durability: "Durable", Shards: 3})
 		payloads := strings.Split("abcdefghijkl", "")
 		east.publish(payloads...)

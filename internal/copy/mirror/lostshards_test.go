@@ -9,21 +9,51 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/copy/adminretry"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
+// startClusterAndStandalone returns the first of three brokers as east, and a standalone broker as west.
+func startClusterAndStandalone(t *testing.T) (c *simcluster.Cluster, east, west *region) {
+	c = simcluster.Start(t, 3)
+	regionOf := func(n *simcluster.Node) *region {
+		r := &region{Node: n, t: t, api: n.Admin()}
+		r.api.HTTP.Transport = &http.Transport{DialContext: c.Net.Host(simcluster.ClientHost).DialContext}
+		t.Cleanup(r.api.HTTP.CloseIdleConnections)
+		return r
+	}
+	return c, regionOf(c.Nodes()[0]), regionOf(c.AddStandalone("west").Start())
+}
+
+func TestFailbackNamesAnUnavailableShardOfProduction(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c, east, west := startClusterAndStandalone(t)
+		west.create(admin.StreamSpec{Name: ordersName, Durability: "Durable", Shards: 3})
+		west.publish(strings.Split("abcdefghijkl", "")...)
+		east.copyOnce(west)
+		east.mustRun(west, Runbook.Force, "")
+		c.Nodes()[2].Kill()
+		time.Sleep(time.Minute)
+
+		var notices []string
+		ctx := adminretry.WithNotices(t.Context(), func(text string) { notices = append(notices, text) })
+		m := west.mirrorOf(east)
+		m.Streams = []admin.Name{ordersName}
+		err := Runbook{Mirror: m}.FailBack(ctx, nil)
+		if want := "repeat the command when it is available"; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("fail back: got %v, want an error with %q", err, want)
+		}
+		if got, want := strings.Join(notices, "\n"), "export again when it is available"; !strings.Contains(got, want) {
+			t.Errorf("notices of the export: got %q, want %q", got, want)
+		}
+	})
+}
+
 func TestPreviewsNameLostShardsThatCannotReturn(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := simcluster.Start(t, 3)
-		regionOf := func(n *simcluster.Node) *region {
-			r := &region{Node: n, t: t, api: n.Admin()}
-			r.api.HTTP.Transport = &http.Transport{DialContext: c.Net.Host(simcluster.ClientHost).DialContext}
-			t.Cleanup(r.api.HTTP.CloseIdleConnections)
-			return r
-		}
+		c, east, west := startClusterAndStandalone(t)
 		replaced := c.Nodes()[2]
-		east, west := regionOf(c.Nodes()[0]), regionOf(c.AddStandalone("west").Start())
 		inbound := nameOf("inbound")
 		east.create(admin.StreamSpec{Name: ordersName, Durability: "Durable", Shards: 3})
 		west.create(admin.StreamSpec{Name: inbound, Shards: 3})
@@ -50,7 +80,12 @@ func TestPreviewsNameLostShardsThatCannotReturn(t *testing.T) {
 		plans, err = east.mirrorOf(west).PreviewForce(t.Context(), inbound)
 		testkit.Must(t, err)
 		wantEffect("a failover to lost shards", plans[0], "of the target cannot return after the promotion")
-		plan, err := east.mirrorOf(west).PreviewResync(t.Context(), inbound)
+		plan, err := west.mirrorOf(east).PreviewResync(t.Context(), ordersName)
+		testkit.Must(t, err)
+		if got, want := strings.Join(plan.Effects, "\n"), "the target can have their only copy"; !strings.Contains(got, want) || strings.Contains(got, "unnecessary") {
+			t.Errorf("preview a resync from lost shards: got\n%s\nwant %q", got, want)
+		}
+		plan, err = east.mirrorOf(west).PreviewResync(t.Context(), inbound)
 		testkit.Must(t, err)
 		wantEffect("a resync", plan, "of the target cannot return after the deletion")
 		if got := strings.Join(plan.Effects, "\n"); strings.Contains(got, "unnecessary") {

@@ -110,6 +110,9 @@ func resyncEffects(p pair) []string {
 	}
 	effects := []string{fmt.Sprintf("the target's stream is deleted with its consumer groups and %s; the source has %s", contents(p.dst), contents(p.src))}
 	effects = withLostShards(effects, p.dst, "the target", "the deletion")
+	if lost := lostshard.Of(p.src); len(lost) > 0 {
+		effects = append(effects, fmt.Sprintf("the shards %v of the source are lost, so the target can have their only copy; 'felix mirror promote --force' keeps it", lost))
+	}
 	switch role := p.dst.Mirror; {
 	case !p.isRelated():
 		effects = append(effects, "the source is another stream than the one that was copied, so the target's records exist nowhere else")
@@ -128,7 +131,7 @@ func resyncEffects(p pair) []string {
 	if p.isRelated() && logShards(p.dst) > 0 && p.hasOlderRecords() {
 		effects = append(effects, olderRecordsEffect)
 	}
-	if decide(p).copies && len(lostshard.Of(p.dst)) == 0 {
+	if decide(p).copies && !p.hasLostShards() {
 		effects = append(effects, "copying has not stopped, so a resync may be unnecessary")
 	}
 	return effects
