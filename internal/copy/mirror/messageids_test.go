@@ -127,23 +127,25 @@ func TestFormerSourceFollowsTheIDsOfItsSuccessor(t *testing.T) {
 }
 
 func TestIDsOfARolledBackSourceAreForgotten(t *testing.T) {
-	// Before the rollback, the source stores the earlier IDs and then A. Afterwards it has the other record and the later IDs.
+	// Before the rollback, the source stores the earlier IDs, then those before A, and A. Afterwards
+	// it has the other record and the later IDs.
 	for name, c := range map[string]struct {
-		earlier, later string
-		other, trim    bool
+		earlier, before, later string
+		other, trim            bool
 	}{
 		"no IDs":           {other: true},
 		"no later ID":      {earlier: "Z", other: true},
 		"an ID in place":   {earlier: "Z", later: "B"},
 		"an ID after it":   {earlier: "Z", other: true, later: "B"},
 		"a trimmed record": {other: true, trim: true},
+		"a retry":          {earlier: "Z", before: "Y", later: "A"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRegions(t, func(t *testing.T, east, west *region) {
 				east.wantDuplicates(c.earlier, "")
 				west.copyOnce(east)
 				volume := east.SnapshotVolume()
-				east.wantDuplicates("A", "")
+				east.wantDuplicates(c.before+"A", "")
 				west.copyIDsWithoutRecords(east)
 				east.Kill()
 				east.RestoreVolume(volume)
@@ -157,7 +159,8 @@ func TestIDsOfARolledBackSourceAreForgotten(t *testing.T) {
 				east.wantDuplicates(c.later, "")
 				west.copyOnce(east)
 				west.mustRun(east, Runbook.Force, "")
-				west.wantDuplicates("A"+c.earlier+c.later, c.earlier+c.later)
+				west.wantDuplicates(c.earlier+c.later, c.earlier+c.later)
+				west.wantDuplicates(strings.TrimSuffix(c.before+"A", c.later), "")
 			})
 		})
 	}
@@ -175,6 +178,67 @@ func TestIDsOfADivergedSourceAreNotCopied(t *testing.T) {
 		west.follow(east).await(mirrorstatus.Stopped, "diverged")
 		west.mustRun(east, Runbook.Force, "")
 		west.wantDuplicates("AB", "")
+	})
+}
+
+// The mirror notices no interruption, so the page that shows the divergence is not the first of its transfer.
+func TestIDsOfASourceThatDivergesUnnoticedAreNotCopied(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		volume := east.SnapshotVolume()
+		east.publish("d")
+		west.copyOnce(east)
+		var paused atomic.Bool
+		resume := make(chan struct{})
+		forward := west.follow(east.observed(func(*http.Request) {
+			if paused.Load() {
+				<-resume
+			}
+		}))
+		forward.await(mirrorstatus.Copying, "")
+		paused.Store(true)
+		time.Sleep(2 * pollWait)
+		east.Kill()
+		east.RestoreVolume(volume)
+		east.Start()
+		east.wantDuplicates("AB", "")
+		close(resume)
+		forward.await(mirrorstatus.Stopped, "diverged")
+		west.mustRun(east, Runbook.Force, "")
+		west.wantDuplicates("AB", "")
+	})
+}
+
+func TestNewMirrorCopiesTheIDsThatAnEarlierOneOmitted(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		east.wantDuplicates("A", "")
+		west.rejectingIDs(`{"code":"invalid_request","retry":"fatal","message":"rejected"}`).copyOnce(east)
+		east.wantDuplicates("B", "")
+		var imported atomic.Bool
+		interrupted := west.intercepted(func(req *http.Request) (*http.Response, error) {
+			if imported.Load() {
+				return nil, errors.New("the link failed")
+			}
+			imported.Store(isImportOf(req, "B"))
+			return nil, nil
+		}).follow(east)
+		west.awaitRecordsOf(east)
+		interrupted.stop()
+		forward := west.follow(east)
+		time.Sleep(graceTime)
+		forward.stop()
+		west.mustRun(east, Runbook.Force, "")
+		west.wantDuplicates("AB", "AB")
+	})
+}
+
+// rejectingIDs returns a view of the region that responds to each import of message IDs with an error.
+func (r *region) rejectingIDs(body string) *region {
+	return r.intercepted(func(req *http.Request) (*http.Response, error) {
+		if req.URL.Query().Get("scope") != string(admin.ScopeMessageIDs) {
+			return nil, nil
+		}
+		return &http.Response{StatusCode: http.StatusBadRequest, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(body))}, nil
 	})
 }
 
@@ -285,13 +349,7 @@ func isImportOf(req *http.Request, payload string) bool {
 func TestRecordsAreCopiedIfTheirIDsDoNotFitInMemory(t *testing.T) {
 	withRegions(t, func(t *testing.T, east, west *region) {
 		east.wantDuplicates("A", "")
-		target := west.intercepted(func(req *http.Request) (*http.Response, error) {
-			if req.URL.Query().Get("scope") != string(admin.ScopeMessageIDs) {
-				return nil, nil
-			}
-			body := `{"code":"overloaded","retry":"retry_after","message":"no memory","detail":{"reason":"` + stream.ReasonMemoryFull + `"}}`
-			return &http.Response{StatusCode: http.StatusServiceUnavailable, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(body))}, nil
-		})
+		target := west.rejectingIDs(`{"code":"overloaded","retry":"retry_after","message":"no memory","detail":{"reason":"` + stream.ReasonMemoryFull + `"}}`)
 		forward := target.follow(east)
 		west.awaitRecordsOf(east)
 		forward.await(mirrorstatus.Retrying, "no memory")

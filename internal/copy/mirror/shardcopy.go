@@ -99,9 +99,9 @@ func (c *shardCopy) readPages(ctx context.Context, end uint64, next func(context
 
 func (c *shardCopy) importPages(ctx context.Context, pages <-chan *page, imported func(*page)) error {
 	compared := false
-	c.ids.known = false // the IDs of an import that failed may no longer be those of the source
+	c.ids.checked = false
 	for p := range pages {
-		if err := c.copyIDs(ctx, p, compared); err != nil {
+		if err := c.copyIDsAhead(ctx, p); err != nil {
 			p.release()
 			return err
 		}
@@ -113,6 +113,9 @@ func (c *shardCopy) importPages(ctx context.Context, pages <-chan *page, importe
 		}
 		compared = true
 		imported(p)
+		if err := c.copyMissingIDs(ctx, p); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 
 	"felix.dev/felix/internal/base/codec"
@@ -86,6 +87,29 @@ func parseIDPage(b []byte) (*idPage, error) {
 	return p, nil
 }
 
+// isStoredIn reports whether a state has every batch of a parsed page.
+func (p *idPage) isStoredIn(s *shardstate.State) bool {
+	for key, value := range p.batches {
+		if stored, _ := s.Get(shardstate.TableMessageIDAges, key); !bytes.Equal(stored.Value, value) {
+			return false
+		}
+	}
+	return true
+}
+
+// movesAnID reports whether a state has an ID of a parsed page beyond the page's range. After a rollback, a publisher's
+// retry can be stored at a lower offset than its first attempt.
+func (p *idPage) movesAnID(s *shardstate.State) bool {
+	for _, value := range p.batches {
+		for _, hash := range batchHashes(shardstate.Entry{Value: value}) {
+			if id, found := s.Get(shardstate.TableMessageIDs, hash); found && id.Version >= p.next {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // ReadIDs returns a page with the first batches of a range, or nil if the range has none.
 func ReadIDs(ctx context.Context, shard Shard, self Source, want shardstate.IDRange) ([]byte, error) {
 	view, err := shard.ReadState(ctx)
@@ -152,14 +176,22 @@ func (in Import) RunIDs(ctx context.Context, shard Shard) ([]byte, error) {
 	if err := forgetBatches(ctx, shard, view, 0, p.oldest, nil); err != nil {
 		return nil, err
 	}
-	if err := forgetBatches(ctx, shard, view, max(p.from, p.oldest, view.Next), p.next, p.batches); err != nil {
+	staleEnd := p.next
+	if p.movesAnID(view.State) { // the stale batch with that ID can lie beyond the page
+		staleEnd = math.MaxUint64
+	}
+	if err := forgetBatches(ctx, shard, view, max(p.from, p.oldest, view.Next), staleEnd, p.batches); err != nil {
 		return nil, err
+	}
+	cursor := shardstate.IDRange{From: p.next}.Encode()
+	if p.isStoredIn(view.State) { // each new mirror process sends all IDs
+		return cursor, nil
 	}
 	changes := p.changes
 	if isComplete(view) { // the state of a former source is about to pass its log, and backups must not trust it
 		changes = shardstate.AppendChanges(slices.Clip(changes), shardstate.Change{Table: shardstate.TableShard, Key: shardstate.KeyComplete, Deleted: true})
 	}
-	return shardstate.IDRange{From: p.next}.Encode(), load(ctx, shard, view, in.Privileged, changes)
+	return cursor, load(ctx, shard, view, in.Privileged, changes)
 }
 
 // load applies changes to the standby that view shows.

@@ -57,7 +57,11 @@ func TestSettleRetainsOnlyConsistentIDsWithRecords(t *testing.T) {
 		extra []shardstate.Change
 		want  int
 	}{
-		"ID beyond the log":  {idBatch(10, 2), 2},
+		"ID beyond the log": {idBatch(10, 2), 2},
+		"batch across the end": {[]shardstate.Change{
+			entry(shardstate.TableMessageIDAges, batchKey(9), fmt.Appendf(make([]byte, idTimeBytes), "%016d%016d", 2, 3), 9),
+			idBatch(9, 2)[1], idBatch(10, 3)[1],
+		}, 2},
 		"ID without a batch": {idBatch(5, 2)[1:], 0},
 		"batch without IDs":  {idBatch(5, 2)[:1], 0},
 	} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"felix.dev/felix/internal/format/shardstate"
 )
@@ -56,8 +57,23 @@ func Settle(ctx context.Context, shard Shard) error {
 
 // settleIDs leaves only the message IDs that have their record and their batch.
 func settleIDs(ctx context.Context, shard Shard, view shardstate.View) error {
-	if _, err := repairIDs(ctx, shard, view); err != nil {
+	afterLast, err := repairIDs(ctx, shard, view)
+	if err != nil {
 		return err
 	}
-	return forgetBatches(ctx, shard, view, view.Next, math.MaxUint64, nil)
+	from := view.Next
+	if afterLast > 0 && mayEndInBatch(view, afterLast-1) {
+		from = afterLast - 1
+	}
+	return forgetBatches(ctx, shard, view, from, math.MaxUint64, nil)
+}
+
+// mayEndInBatch reports whether a standby can lack records of the batch of IDs at an offset. Compaction splits a batch,
+// and an import can end between the parts. An ID has only the offset of its first record, so any end below the source's
+// compaction point is in doubt.
+func mayEndInBatch(view shardstate.View, offset uint64) bool {
+	batch, _ := view.Get(shardstate.TableMessageIDAges, batchKey(offset))
+	ids, _ := idsOf(view.State, batch)
+	lacksRecord := func(id shardstate.Change) bool { return id.Version >= view.Next }
+	return view.Next < view.Followed().Point || slices.ContainsFunc(ids, lacksRecord)
 }
