@@ -31,7 +31,7 @@ func (m *member) warnAboutQuarantine() {
 // deleteQuarantined deletes the quarantined data of this broker's diverged replicas and removed instances.
 func (m *member) deleteQuarantined() error {
 	if !m.shardsOpen.Load() { // without the catalog, no shard would appear to be lost
-		return errors.New("the broker is still starting, and may need its quarantined data; retry when it is ready")
+		return consistency.Refusal(errors.New("the broker is still starting, and may need its quarantined data; retry when it is ready"))
 	}
 	if err := m.salvage.CheckDeletable(); err != nil {
 		return consistency.Refusal(err)

@@ -36,7 +36,7 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 	}
 }
 
-// logJoinFailure warns if the directory is new. Without a majority, no broker can tell it that it replaces an earlier one.
+// logJoinFailure warns if the directory is new. Without a majority, the cluster cannot report that it replaces another directory.
 func (c *Cluster) logJoinFailure(tried string) {
 	if c.cfg.Book.Cluster() != "" {
 		c.cfg.Log.Info("failed to join the cluster; retrying", "tried", tried)

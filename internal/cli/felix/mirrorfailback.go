@@ -24,7 +24,8 @@ in a file, publishes that to the --source cluster as 'felix pub --from-json' doe
 A compacted stream retains every value that production has written since the failover. The file has the skipped records.
 
 The context file in --source needs addr, and a token with stream.publish and stream.subscribe. The directory also stores
-the progress, so repeat an interrupted command with the same --save. The repetition stores no record twice.
+the progress, so repeat an interrupted command with the same --save. It sends the records that were in flight
+with message IDs of its own, so that production stores them once.
 
 The records are published without their original message IDs. A record that its publisher has already sent again to
 production is therefore stored twice.`,

@@ -75,8 +75,8 @@ func (r Runbook) FindExtra(ctx context.Context, name admin.Name) (*Extra, error)
 func wholeShardNotice(p pair, i int) string {
 	_, available := shardOf(p.src, i)
 	exists := i < logShards(p.src) && !slices.Contains(lostshard.Of(p.src), uint32(i))
-	if exists && !available {
-		return fmt.Sprintf("warning: shard %d of the other cluster is unavailable, so all its records are exported; "+
+	if exists && !available && p.isComparable() {
+		return fmt.Sprintf("warning: shard %d is unavailable in the other cluster, so this cluster's whole shard is exported; "+
 			"export again when it is available, because publishing this export would repeat records", i)
 	}
 	return fmt.Sprintf("the clusters do not show where shard %d began to differ, so all its records are exported", i)
@@ -90,12 +90,15 @@ func tombstoneLifetime(st *admin.Stream) time.Duration {
 	return lifetime
 }
 
+// isComparable reports whether the offsets of two existing streams can show where they began to differ.
+func (p pair) isComparable() bool { return p.isRelated() && p.dst.Mirror.Stopped == "" }
+
 // sharedEnd returns the offset below which the source has, or had, every record of the target's shard.
 func (m *Mirror) sharedEnd(ctx context.Context, p pair, i int) (end uint64, known bool, _ error) {
 	src, listed := shardOf(p.src, i)
 	dst, _ := shardOf(p.dst, i)
 	switch {
-	case !listed || !p.isRelated() || p.dst.Mirror.Stopped != "":
+	case !listed || !p.isComparable():
 		return 0, false, nil
 	case decide(p).copies:
 		return min(src.NextOffset, dst.NextOffset), true, nil

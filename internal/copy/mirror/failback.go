@@ -61,7 +61,8 @@ func (r Runbook) previewFailback(ctx context.Context, p pair, rescue func(contex
 	if !slices.Equal(extra.Lost, lostshard.Of(p.dst)) {
 		return Plan{}, errLostShardsChanged
 	}
-	if problem := unavailableShard(p.src, "source", lostshard.Of(p.src)...); problem != "" && !extra.Exact {
+	problem := unavailableShard(p.src, "source", lostshard.Of(p.src)...)
+	if !extra.Exact && problem != "" && p.isComparable() {
 		return Plan{}, fmt.Errorf("%s; repeat the command when it is available, because production may already have some of the records", problem)
 	}
 	if !extra.Exact {

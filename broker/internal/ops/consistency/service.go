@@ -111,7 +111,7 @@ func register[Q, R any](cfg Config, name string, local func(context.Context, Q) 
 	}
 }
 
-// Refusal marks an error of Config.DeleteQuarantined after which nothing was deleted, and a retry would not help.
+// Refusal marks an error of Config.DeleteQuarantined after which nothing was deleted.
 func Refusal(cause error) error {
 	return &peer.Error{Code: peer.CodeBadRequest, Message: cause.Error()}
 }
