@@ -10,10 +10,12 @@ set -euo pipefail
 export GOGC=${GOGC:-400} # as in `make test`
 
 # CI races only the concurrent packages of the data path. The detector compiles each package and its dependencies again.
+# Packages start in this order, so those that take longest come first.
 data_path=(
-	./broker/{bufpool,cluster,egress,peer,quorum,relay,replica,route,seglog,server,stream,udp,wal}
+	./broker/{server,seglog} ./client/...
+	./broker/{bufpool,cluster,egress,peer,quorum,relay,replica,route,stream,udp,wal}
 	./broker/internal/{base/memory,protocol/...,service,state/...}
-	./client/... ./internal/transport/...
+	./internal/transport/...
 )
 
 # Wall-clock limits and the soak's larger cases do not allow for the race detector.
