@@ -316,10 +316,15 @@ func TestStartOfAnotherMirrorRetainsTheIDsInFlight(t *testing.T) {
 		east.wantRetryStoredOnce("late")
 		st, err := west.api.Stream(t.Context(), ordersName)
 		testkit.Must(t, err)
-		forward := west.observed(func(req *http.Request) {
-			if !isImportOf(req, "late") {
-				return
+		var imported atomic.Bool
+		forward := west.intercepted(func(req *http.Request) (*http.Response, error) {
+			if imported.Load() { // the mirror cannot catch up later
+				return nil, errors.New("the link failed")
 			}
+			if !isImportOf(req, "late") {
+				return nil, nil
+			}
+			imported.Store(true)
 			for i := range st.Shards {
 				ref := admin.ShardRef{Name: ordersName, Incarnation: st.Incarnation, Shard: uint32(i), Epoch: st.Mirror.Epoch}
 				_, endErr := west.api.ImportLog(t.Context(), ref, nil)
@@ -328,6 +333,7 @@ func TestStartOfAnotherMirrorRetainsTheIDsInFlight(t *testing.T) {
 					t.Errorf("first requests of another mirror: got %v, want no error", err)
 				}
 			}
+			return nil, nil
 		}).follow(east)
 		west.awaitRecordsOf(east)
 		forward.stop()
