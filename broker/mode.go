@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/filecache"
 	"felix.dev/felix/broker/internal/base/notify"
+	"felix.dev/felix/broker/internal/base/readcache"
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/backend/local"
@@ -63,7 +64,7 @@ func (b *Broker) openEnv(context.Context) error {
 		Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
 		Fsync:   catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
 		Reserve: b.reserve, RedirectTime: b.cfg.moveTime(), Routes: &notify.Signal{}, Clock: b.clock, Memory: b.memory, Metrics: b.metrics,
-		Log: b.log, Background: b.background,
+		Log: b.log, Background: b.background, ReadCache: readcache.New(b.memory),
 		StateMemory: statemem.NewPool(b.memory, b.cfg.NodeID), IndexesTimestamps: b.cfg.Kafka != nil, CompactionDue: make(chan struct{}, 1),
 	}
 	return nil

@@ -54,9 +54,7 @@ func (c *Client) Read(ctx context.Context, s Stream, cfg ReadConfig) (events []E
 		next = page.Records[0].Offset
 	}
 	for i, r := range page.Records {
-		a := wire.Attributes{TimeMicros: int64(r.TimestampMicros), Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers}
-		a.SetFields(r.RecordFields)
-		events[i] = Event{Offset: r.Offset, HasOffset: true, Payload: r.Payload, Skipped: r.Offset - next, Metadata: NewMetadata(a)}
+		events[i] = Event{Offset: r.Offset, HasOffset: true, Payload: r.Payload, Skipped: r.Offset - next, Metadata: NewMetadata(r.Attributes())}
 		next = r.Offset + 1
 	}
 	return events, page.NextOffset, nil

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,10 +12,26 @@ import (
 
 // Value returns the newest retained record of a key, with its metadata, from whichever shard has it. The found result is
 // false if the key has no record, or if the newest is a tombstone. It needs permission to subscribe to that key only.
-// An older broker causes an *UnsupportedError. To read many keys, or one key often, use OpenTable.
+// A broker before release 0.5.0 causes an *UnsupportedError. To follow the changes of keys, use OpenTable.
 //
 // Each wait is limited by Config.RequestTimeout. A standby whose first copy is incomplete causes a retryable *Error.
 func (c *Client) Value(ctx context.Context, s Stream, key []byte) (e ShardEvent, found bool, err error) {
+	if err := cmp.Or(s.validate(), checkSelection(Keys(string(key)), 1)); err != nil {
+		return ShardEvent{}, false, err
+	}
+	result, err := call[*wire.ValueResult](ctx, c, &wire.ValueGet{StreamRef: c.streamRef(s), Key: key})
+	switch {
+	case isA[*UnsupportedError](err), codeOf(err) == wire.CodeFeatureNotEnabled:
+		return c.subscribeToValue(ctx, s, key)
+	case err != nil, result.Record == nil, result.Record.Null:
+		return ShardEvent{}, false, err
+	}
+	r := result.Record
+	return ShardEvent{Event{Offset: r.Offset, HasOffset: true, Payload: r.Payload, Metadata: NewMetadata(r.Attributes())}, result.Shard}, true, nil
+}
+
+// subscribeToValue implements Value if a broker or relay of release 0.5.0 takes part.
+func (c *Client) subscribeToValue(ctx context.Context, s Stream, key []byte) (e ShardEvent, found bool, err error) {
 	// With LatestPerKey, a relay confirms that it has every acknowledged write.
 	cfg := SubscribeConfig{
 		Start: Last(1), Keys: Keys(string(key)), Metadata: true, EndOnRecreated: true, LatestPerKey: true, ResumeTimeout: c.cfg.RequestTimeout,

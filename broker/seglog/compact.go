@@ -207,7 +207,7 @@ func (c *compactor) runPass(ctx context.Context) error {
 	}
 	err := c.rewriteSegments(ctx, from, to)
 	if c.progress.Removed > removed {
-		err = errors.Join(err, c.l.dropKeyIndex())
+		err = errors.Join(err, c.l.renewKeyIndex())
 	}
 	if err != nil {
 		return err
@@ -290,19 +290,4 @@ func (c *compactor) reportProgress() {
 	if c.opts.Progress != nil {
 		c.opts.Progress(c.progress)
 	}
-}
-
-// dropKeyIndex deletes the key index, which the next query rebuilds. Entries of removed events waste space and time,
-// but are as harmless as hash collisions, so the deletion need not be durable.
-func (l *Log) dropKeyIndex() error {
-	if !l.keys.used.Load() {
-		return nil
-	}
-	l.stopKeyIndexer()
-	defer l.startKeyIndexer()
-	ls, err := listDir(l.fs, l.cfg.Dir)
-	for _, name := range ls.keyRuns {
-		err = errors.Join(err, l.removeFile(name))
-	}
-	return err
 }

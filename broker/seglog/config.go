@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/readcache"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/base/background"
 )
@@ -89,6 +90,9 @@ type Config struct {
 	// ReserveKeyIndexer reserves memory for building the key index. If it reports false, the index is not extended
 	// for now. If it is nil, no reservation is needed.
 	ReserveKeyIndexer func(bytes int64) (release func(), ok bool)
+
+	// ReadCache speeds up reads by key. The logs of a broker share one. It may be nil.
+	ReadCache *readcache.Cache
 
 	// RestoreState is called by Open with the newest intact state snapshot, before any call of OnRecover. If
 	// it returns an error, Open tries an older snapshot.

@@ -1,7 +1,7 @@
 package seglog
 
 import (
-	"os"
+	"cmp"
 	"slices"
 	"sort"
 )
@@ -18,6 +18,8 @@ type KeyQuery struct {
 	HasPrefixes bool
 	Prefixes    [][]byte
 	Match       func(key []byte) bool
+	// Limit, if not 0, lowers the number of candidates that one lookup returns.
+	Limit int
 }
 
 // hashes returns the hashes to look up. ok is false if the index cannot serve q.
@@ -40,6 +42,14 @@ func (q *KeyQuery) hashes() (hashes []uint64, ok bool) {
 	}
 	return hashes, true
 }
+
+// IsIndexable reports whether the key index can serve q.
+func (q *KeyQuery) IsIndexable() bool {
+	_, ok := q.hashes()
+	return ok
+}
+
+func (q *KeyQuery) limit() int { return min(cmp.Or(q.Limit, maxKeyCandidates), maxKeyCandidates) }
 
 // KeyRange is the result of FindKeys for the offsets [From, To).
 type KeyRange struct {
@@ -65,19 +75,14 @@ func (l *Log) FindKeys(q *KeyQuery, from, to uint64, backward bool) KeyRange {
 		return out
 	}
 	l.keys.used.Store(true)
-	runs, at := l.keys.list(), from
+	at := from
 	if backward {
 		at = to - 1
 	}
+	runs := l.keys.longestListFor(at)
 	i := sort.Search(len(runs), func(i int) bool { return runs[i].to > at })
 	if i == len(runs) {
-		if l.keyIndexIsBehind() {
-			l.wakeKeyIndexer()
-		}
-		if i > 0 {
-			out.From = max(from, runs[i-1].to)
-		}
-		return out
+		return l.findRecentKeys(q, hashes, out, max(endOfRuns(runs), l.firstStored()), backward)
 	}
 	run := runs[i]
 	if at < run.from {
@@ -85,37 +90,71 @@ func (l *Log) FindKeys(q *KeyQuery, from, to uint64, backward bool) KeyRange {
 		return out
 	}
 	out.From, out.To = max(from, run.from), min(to, run.to)
-	found, err := l.searchKeyRun(run, hashes, out, backward)
-	if err != nil {
+	r := keyRunSearch{log: l, run: run}
+	defer r.close()
+	found := out
+	for _, hash := range hashes {
+		found.Candidates = r.find(found.Candidates, hash, found.From, found.To, backward, q.limit())
+		found.narrow(q.limit(), backward)
+	}
+	if r.err != nil {
 		l.keys.suspect.Store(run)
 		l.wakeKeyIndexer()
 		return out
 	}
+	found.Indexed = true
 	return found
 }
 
-// searchKeyRun fills in the candidates of out, and narrows its range if there are too many.
-func (l *Log) searchKeyRun(run *keyRun, hashes []uint64, out KeyRange, backward bool) (KeyRange, error) {
-	f, err := l.fs.OpenFile(l.keyRunPath(run), os.O_RDONLY, 0)
-	if err != nil {
-		return out, err
+// findRecentKeys implements FindKeys for the offsets from indexEnd on, which no run covers.
+func (l *Log) findRecentKeys(q *KeyQuery, hashes []uint64, out KeyRange, indexEnd uint64, backward bool) KeyRange {
+	if l.keyIndexIsBehind() {
+		l.wakeKeyIndexer()
 	}
-	defer func() { _ = f.Close() }() // a close error on a read-only file loses nothing
-	r := keyRunReader{run: run, f: f}
-	var c []uint64
+	if indexEnd >= out.To { // retention has overtaken the query
+		return out
+	}
+	out.From = max(out.From, indexEnd)
+	entries, ok := l.recentEntries(indexEnd, out.To)
+	if !ok {
+		return out
+	}
+	slices.Sort(hashes)
+	var wanted [4]uint64 // a filter of the hashes by their highest byte, which rejects most entries quickly
 	for _, hash := range hashes {
-		c = r.find(c, hash, out.From, out.To, backward, maxKeyCandidates)
-		slices.Sort(c)
-		switch c = slices.Compact(c); {
-		case len(c) < maxKeyCandidates:
-		case backward:
-			c = c[len(c)-maxKeyCandidates:]
-			out.From = c[0]
-		default:
-			c = c[:maxKeyCandidates]
-			out.To = c[len(c)-1] + 1
+		wanted[hash>>62] |= 1 << (hash >> 56 & 63)
+	}
+	i, step := 0, 1
+	if backward {
+		i, step = len(entries)-1, -1
+	}
+	for ; i >= 0 && i < len(entries) && len(out.Candidates) < q.limit(); i += step {
+		e := entries[i]
+		if wanted[e>>62]&(1<<(e>>56&63)) == 0 {
+			continue
+		}
+		offset := indexEnd + e%maxKeyRunSpan
+		_, matches := slices.BinarySearch(hashes, e-e%maxKeyRunSpan)
+		repeats := len(out.Candidates) > 0 && out.Candidates[len(out.Candidates)-1] == offset
+		if matches && !repeats && offset >= out.From && offset < out.To {
+			out.Candidates = append(out.Candidates, offset)
 		}
 	}
-	out.Indexed, out.Candidates = true, c
-	return out, r.err
+	out.narrow(q.limit(), backward)
+	out.Indexed = true
+	return out
+}
+
+// narrow sorts the candidates. If they reach the limit, it keeps that many and ends the range with the last one found.
+func (r *KeyRange) narrow(limit int, backward bool) {
+	slices.Sort(r.Candidates)
+	switch r.Candidates = slices.Compact(r.Candidates); {
+	case len(r.Candidates) < limit:
+	case backward:
+		r.Candidates = r.Candidates[len(r.Candidates)-limit:]
+		r.From = r.Candidates[0]
+	default:
+		r.Candidates = r.Candidates[:limit]
+		r.To = r.Candidates[limit-1] + 1
+	}
 }

@@ -23,6 +23,10 @@ const (
 	keyIndexerBytes = 4 << 20
 	maxKeyIndexers  = 4
 	keyIndexRetry   = 10 * time.Second
+	// readyIntervals is the size, in index intervals, from which a Compacted log has an index before its first query.
+	readyIntervals = 64
+	// formerRunPrefix starts the file name of a run that is being replaced. Loading the index deletes such a file.
+	formerRunPrefix = "former-"
 )
 
 // keyIndexers counts the logs of this process that are building an index.
@@ -30,26 +34,47 @@ var keyIndexers atomic.Int32
 
 var errKeyIndexerStopped = errors.New("the key indexer was stopped")
 
-// keyIndex maps keys to offsets. It exists only for a log on which FindKeys was called, and appends never touch it.
-// Only the indexer goroutine changes its files and its list of runs.
+// keyIndex maps keys to offsets. It exists only for a large Compacted log, or a log on which FindKeys was called.
+// Appends never touch it. Only the indexer goroutine changes its files and its list of runs.
 type keyIndex struct {
 	indexer worker
 	runs    atomic.Pointer[[]*keyRun] // contiguous and ascending; the slice is immutable; nil until loaded
+	former  atomic.Pointer[[]*keyRun] // the runs before the last compaction, which serve queries until runs covers as much
 	suspect atomic.Pointer[keyRun]    // a run that could not be read
 	used    atomic.Bool               // whether the log has been queried or has index files
 	stopped atomic.Bool
-	retryAt time.Time // earliest next attempt to write after a failure; owned by the indexer
+	retries atomic.Bool // whether a timer is going to wake the indexer
+	retryAt time.Time   // earliest next attempt to write after a failure; owned by the indexer
 }
 
-func (k *keyIndex) list() []*keyRun {
-	if runs := k.runs.Load(); runs != nil {
+func (k *keyIndex) list() []*keyRun { return loadRuns(&k.runs) }
+
+func loadRuns(list *atomic.Pointer[[]*keyRun]) []*keyRun {
+	if runs := list.Load(); runs != nil {
 		return *runs
 	}
 	return nil
 }
 
+// endOfRuns returns the offset after the last run, or 0.
+func endOfRuns(runs []*keyRun) uint64 {
+	if len(runs) == 0 {
+		return 0
+	}
+	return runs[len(runs)-1].to
+}
+
+// longestListFor returns the current runs, unless they end before an offset and the former ones reach further.
+func (k *keyIndex) longestListFor(offset uint64) []*keyRun {
+	runs, former := k.list(), loadRuns(&k.former)
+	if end := endOfRuns(runs); end <= offset && end < endOfRuns(former) {
+		return former
+	}
+	return runs
+}
+
 func (k *keyIndex) bytes() (n int64) {
-	for _, r := range k.list() {
+	for _, r := range slices.Concat(k.list(), loadRuns(&k.former)) {
 		n += r.entries * keyPageLen / keyPageEntries
 	}
 	return n
@@ -60,18 +85,92 @@ func (l *Log) keyRunPath(r *keyRun) string { return filepath.Join(l.cfg.Dir, r.n
 func (l *Log) startKeyIndexer() {
 	l.keys.stopped.Store(false)
 	l.keys.indexer.enable(l.runKeyIndexer)
+	l.readyKeyIndex()
 }
 
 // stopKeyIndexer waits for the indexer to return, and unloads the index.
 func (l *Log) stopKeyIndexer() {
+	l.pauseKeyIndexer()
+	l.keys.runs.Store(nil)
+	l.keys.former.Store(nil)
+}
+
+func (l *Log) pauseKeyIndexer() {
 	l.keys.stopped.Store(true)
 	l.keys.indexer.stop()
-	l.keys.runs.Store(nil)
 }
 
 func (l *Log) wakeKeyIndexer() {
-	if l.keys.used.Load() && !l.keys.stopped.Load() {
+	if (l.keys.used.Load() || l.keepsKeyIndexReady()) && !l.keys.stopped.Load() {
+		l.keys.used.Store(true)
 		l.keys.indexer.wake()
+	}
+}
+
+// keepsKeyIndexReady reports whether the log is indexed without waiting for a query. Values are read from Compacted logs,
+// and a replica that becomes the leader must not start with scans.
+func (l *Log) keepsKeyIndexReady() bool {
+	return l.retention().Compacted && l.size() >= readyIntervals*int64(l.cfg.IndexEvery)
+}
+
+func (l *Log) readyKeyIndex() {
+	if l.keepsKeyIndexReady() {
+		l.wakeKeyIndexer()
+	}
+}
+
+// retryKeyIndex makes a log that keeps its index ready try again later. For other logs, the next query does that.
+func (l *Log) retryKeyIndex() {
+	if l.keepsKeyIndexReady() && !l.keys.retries.Swap(true) {
+		time.AfterFunc(keyIndexRetry, func() {
+			l.keys.retries.Store(false)
+			l.wakeKeyIndexer()
+		})
+	}
+}
+
+// renewKeyIndex starts to replace the index, because entries of compacted events waste space and time. They are as harmless
+// as hash collisions, so the former runs serve queries meanwhile, and no step needs to be durable.
+func (l *Log) renewKeyIndex() error {
+	if !l.keys.used.Load() {
+		return nil
+	}
+	l.pauseKeyIndexer()
+	defer l.startKeyIndexer()
+	former := loadRuns(&l.keys.former) // not empty if the previous renewal is unfinished
+	if len(former) == 0 && l.keepsKeyIndexReady() {
+		for _, run := range l.keys.list() {
+			renamed := *run
+			renamed.prefix = formerRunPrefix
+			if l.fs.Rename(l.keyRunPath(run), l.keyRunPath(&renamed)) != nil {
+				break // queries scan the rest
+			}
+			former = append(former, &renamed)
+		}
+	}
+	l.keys.former.Store(&former)
+	l.keys.runs.Store(new([]*keyRun))
+	ls, err := listDir(l.fs, l.cfg.Dir)
+	for _, name := range ls.keyRuns {
+		if !slices.ContainsFunc(former, func(run *keyRun) bool { return run.name() == name }) {
+			err = errors.Join(err, l.removeFile(name))
+		}
+	}
+	if len(former) > 0 {
+		l.keys.indexer.notify()
+	}
+	return err
+}
+
+// removeFormerKeyRuns deletes the former runs once they are of no use.
+func (l *Log) removeFormerKeyRuns(suspect *keyRun) {
+	former := loadRuns(&l.keys.former)
+	if len(former) == 0 || l.keyIndexEnd() < endOfRuns(former) && l.keyIndexIsBehind() && !slices.Contains(former, suspect) {
+		return
+	}
+	l.keys.former.Store(nil)
+	for _, run := range former {
+		_ = l.removeFile(run.name()) // the next load deletes a file that remains
 	}
 }
 
@@ -85,6 +184,7 @@ func (l *Log) runKeyIndexer() {
 			l.keys.retryAt = time.Now().Add(keyIndexRetry)
 			l.cfg.Background.Report(background.KeyIndex, l.cfg.Dir, err)
 			l.log.Warn("cannot update the key index; reads by key scan the log", "dir", l.cfg.Dir, "err", err)
+			l.retryKeyIndex()
 		}
 	}
 }
@@ -99,10 +199,7 @@ func (l *Log) firstStored() uint64 {
 
 // keyIndexEnd returns the first stored offset that is not indexed.
 func (l *Log) keyIndexEnd() uint64 {
-	if runs := l.keys.list(); len(runs) > 0 {
-		return max(runs[len(runs)-1].to, l.firstStored())
-	}
-	return l.firstStored()
+	return max(endOfRuns(l.keys.list()), l.firstStored())
 }
 
 // keyIndexIsBehind reports whether the records after the index are too many to scan for each query.
@@ -123,11 +220,13 @@ func (l *Log) updateKeyIndex() error {
 	}
 	defer keyIndexers.Add(-1)
 	if keyIndexers.Add(1) > maxKeyIndexers {
-		return nil // the next query wakes the indexer again
+		l.retryKeyIndex()
+		return nil
 	}
 	if l.cfg.ReserveKeyIndexer != nil {
 		release, ok := l.cfg.ReserveKeyIndexer(keyIndexerBytes)
 		if !ok {
+			l.retryKeyIndex()
 			return nil
 		}
 		defer release()
@@ -200,8 +299,8 @@ func (l *Log) checkKeyRun(name string) *keyRun {
 
 // pruneKeyIndex deletes the runs of trimmed records, and an unreadable run together with all later runs.
 func (l *Log) pruneKeyIndex() {
-	runs := l.keys.list()
-	if i := slices.Index(runs, l.keys.suspect.Swap(nil)); i >= 0 {
+	runs, suspect := l.keys.list(), l.keys.suspect.Swap(nil)
+	if i := slices.Index(runs, suspect); i >= 0 {
 		l.log.Info("rebuilding an unreadable part of the key index", "file", l.keyRunPath(runs[i]))
 		runs = runs[:i]
 	}
@@ -209,6 +308,7 @@ func (l *Log) pruneKeyIndex() {
 		runs = runs[1:]
 	}
 	l.setKeyRuns(runs)
+	l.removeFormerKeyRuns(suspect)
 }
 
 func (l *Log) firstKeyRunIsMostlyTrimmed() bool {

@@ -10,8 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/readcache"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
 )
 
 func keyedRecord(base uint64, key string) Record {
@@ -134,7 +136,10 @@ func FuzzKeyRun(f *testing.F) {
 		if err != nil {
 			return
 		}
-		r := keyRunReader{run: run, f: bytes.NewReader(b)}
+		l := &Log{fs: vfs.OS, cfg: Config{Dir: t.TempDir(), ReadCache: readcache.New(nil)}}
+		testkit.Must(t, os.WriteFile(l.keyRunPath(run), b, filePerm))
+		r := keyRunSearch{log: l, run: run}
+		defer r.close()
 		got := r.find(nil, uint64(hash%100)<<32, run.from, run.to, backward, maxKeyCandidates)
 		slices.Sort(got)
 		if first := 10 + 3*uint64(hash%100); r.err == nil && !slices.Equal(got, []uint64{first, first + 1, first + 2}) {

@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"io"
 	"iter"
-	"sort"
 
 	"felix.dev/felix/broker/vfs"
 )
@@ -36,6 +35,7 @@ type keyRun struct {
 	entries  int64
 	last     recordID // the log record that ends at to
 	seed     uint32   // ties the pages to the run and its log
+	prefix   string   // of the file's name; see formerRunPrefix
 }
 
 // recordID distinguishes a record from a different one that a crash or restore put at the same offset.
@@ -71,7 +71,7 @@ func indexedPrefixes(key []byte) iter.Seq[[]byte] {
 }
 
 func (r *keyRun) name() string {
-	return fmt.Sprintf("%0*d-%0*d%s", baseDigits, r.from, baseDigits, r.to, keyRunSuffix)
+	return fmt.Sprintf("%s%0*d-%0*d%s", r.prefix, baseDigits, r.from, baseDigits, r.to, keyRunSuffix)
 }
 
 func (r *keyRun) header(incarnation [16]byte) []byte {
@@ -110,6 +110,17 @@ func parseKeyRun(f io.ReaderAt, incarnation [16]byte) (*keyRun, error) {
 	return r, nil
 }
 
+// readPage reads a page into buf, which has keyPageLen bytes, and returns its verified entries.
+func (r *keyRun) readPage(f io.ReaderAt, page int64, buf []byte) ([]byte, error) {
+	size := min(r.entries-page*keyPageEntries, keyPageEntries) * 8
+	b := buf[:size+4]
+	n, err := f.ReadAt(b, keyRunHeaderLen+page*keyPageLen)
+	if n < len(b) || r.pageSum(page, b[:size]) != binary.BigEndian.Uint32(b[size:]) {
+		return nil, errors.Join(errBadKeyRun, err)
+	}
+	return b[:size], nil
+}
+
 // keyRunReader reads a run's entries through one verified page. After a failure, err is set and entries read as zero.
 type keyRunReader struct {
 	run    *keyRun
@@ -121,45 +132,13 @@ type keyRunReader struct {
 
 func (r *keyRunReader) entry(i int64) uint64 {
 	if page := i / keyPageEntries; r.err == nil && r.loaded != page+1 {
-		size := min(r.run.entries-page*keyPageEntries, keyPageEntries) * 8
-		b := r.buf[:size+4]
-		n, err := r.f.ReadAt(b, keyRunHeaderLen+page*keyPageLen)
-		if n < len(b) || r.run.pageSum(page, b[:size]) != binary.BigEndian.Uint32(b[size:]) {
-			r.err = errors.Join(errBadKeyRun, err)
-		}
+		_, r.err = r.run.readPage(r.f, page, r.buf[:])
 		r.loaded = page + 1
 	}
 	if r.err != nil {
 		return 0
 	}
 	return binary.BigEndian.Uint64(r.buf[i%keyPageEntries*8:])
-}
-
-// find appends the first or last limit offsets in [from, to) whose key has the given hash. The range must be a
-// non-empty part of the run.
-func (r *keyRunReader) find(dst []uint64, hash, from, to uint64, backward bool, limit int) []uint64 {
-	if from-r.run.from >= maxKeyRunSpan { // the run ends with a gap record
-		return dst
-	}
-	lo, hi := hash|(from-r.run.from), hash|min(to-1-r.run.from, maxKeyRunSpan-1)
-	i := int64(sort.Search(int(r.run.entries), func(i int) bool {
-		if backward {
-			return r.entry(int64(i)) > hi
-		}
-		return r.entry(int64(i)) >= lo
-	}))
-	step := int64(1)
-	if backward {
-		i, step = i-1, -1
-	}
-	for ; limit > 0 && i >= 0 && i < r.run.entries; i, limit = i+step, limit-1 {
-		e := r.entry(i)
-		if r.err != nil || e < lo || e > hi {
-			break
-		}
-		dst = append(dst, r.run.from+e%maxKeyRunSpan)
-	}
-	return dst
 }
 
 // keyRunWriter writes a run's entries, which must be added in ascending order. finish returns the first error.

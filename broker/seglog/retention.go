@@ -37,6 +37,7 @@ func (l *Log) SetRetention(r Retention) {
 		l.limits.Store(&r)
 	}
 	l.resizeSegments()
+	l.readyKeyIndex()
 }
 
 // retention returns the limits, whether the log or its owner enforces them.

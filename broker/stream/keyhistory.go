@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -31,6 +32,16 @@ func FindKeys(r Reader, q *seglog.KeyQuery, from, to uint64, backward bool) segl
 	return seglog.KeyRange{From: from, To: to}
 }
 
+// EventAt calls seglog.Log.EventAt if r reads a log that has it. Otherwise ok is false.
+func EventAt(r Reader, offset uint64) (e seglog.Event, ok bool) {
+	if log, ok := r.(interface {
+		EventAt(offset uint64) (seglog.Event, bool)
+	}); ok {
+		return log.EventAt(offset)
+	}
+	return seglog.Event{}, false
+}
+
 // MatchingReader returns a reader of the records of r that match q. Call Seek before the first Read. The frames of a
 // page need not be contiguous, and Page.Skipped is 0. Page.Next is the offset scanned up to. The work of a Read is
 // limited, so Next can advance without frames. A page can exceed maxBytes by one record. The reader implements Held.
@@ -44,6 +55,7 @@ type matchingReader struct {
 	// matchedTo is the offset after the last match, and no record in [matchedTo, scannedTo) matches. Callers continue
 	// after the last frame of a page. That range would otherwise be read from the log or the database again.
 	matchedTo, scannedTo uint64
+	lone                 wire.Records // the buffers of readLoneCandidate, during one Read
 }
 
 func (m *matchingReader) Seek(offset uint64) { m.next = offset }
@@ -72,12 +84,13 @@ func (m *matchingReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 		scratch = *b
 	}
 	defer func() {
+		m.lone = wire.Records{}
 		if cap(scratch) > 0 && cap(scratch) <= maxPooledPageBytes {
 			pagePool.Put(&scratch)
 		}
 	}()
 	for work := 0; m.next < limit && work < matchWorkBytes && len(out.Frames) < max(maxBytes, 1); work += candidateReadBytes {
-		if !m.skipToCandidate(limit) {
+		if !m.skipToCandidate(limit) || m.readLoneCandidate(&out) {
 			continue
 		}
 		size := maxBytes
@@ -128,6 +141,32 @@ func (m *matchingReader) skipToCandidate(limit uint64) bool {
 	return m.next < limit
 }
 
+// readLoneCandidate examines the candidate at m.next without reading a page, unless others are near. It reports whether it did.
+func (m *matchingReader) readLoneCandidate(out *seglog.Page) bool {
+	i, _ := slices.BinarySearch(m.known.Candidates, m.next)
+	if later := i + denseSpacing; !m.known.Indexed || later < len(m.known.Candidates) && m.known.Candidates[later]-m.next < denseSpacing*denseSpacing {
+		return false
+	}
+	e, ok := EventAt(m.log, m.next)
+	if !ok || len(e.Payload) > candidateReadBytes { // a page read asks for the memory of a large record
+		return false
+	}
+	if e.Attributes.Keyed && m.query.Match(e.Attributes.Key) {
+		m.lone = wire.Records{Count: 1, Bytes: wire.AppendRecord(m.lone.Bytes[:0], e.Payload), Meta: m.lone.Meta[:0].Append(1, e.Attributes)}
+		addRun(out, m.next, m.lone, e.BatchMicros)
+		m.matchedTo = m.next + 1
+	}
+	m.next++
+	return true
+}
+
+func addRun(out *seglog.Page, base uint64, run wire.Records, micros int64) {
+	if out.Records++; out.Records == 1 {
+		out.First = base
+	}
+	out.Frames, out.Times = wire.AppendOffsetFrame(out.Frames, base, run), out.Times.Set(base, micros)
+}
+
 // filter adds the matching records of in to out until out is full, and advances m.next past the records it examined.
 func (m *matchingReader) filter(out, in *seglog.Page, maxBytes int) error {
 	var run wire.Records // consecutive matches that end at m.next
@@ -148,11 +187,7 @@ func (m *matchingReader) filter(out, in *seglog.Page, maxBytes int) error {
 			if run.Count == 0 {
 				return
 			}
-			base := m.next - uint64(run.Count)
-			if out.Records++; out.Records == 1 {
-				out.First = base
-			}
-			out.Frames, out.Times = wire.AppendOffsetFrame(out.Frames, base, run), out.Times.Set(base, in.Times.At(info.Base))
+			addRun(out, m.next-uint64(run.Count), run, in.Times.At(info.Base))
 			run = wire.Records{Bytes: run.Bytes[:0], Meta: run.Meta[:0]}
 		}
 		attributes := batch.Meta.Reader(0)
@@ -192,10 +227,7 @@ func (s *Shard) OffsetOfLastMatches(ctx context.Context, q *seglog.KeyQuery, n i
 
 // searchLastMatches implements OffsetOfLastMatches for the offsets in [floor, mark).
 func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int, floor, mark uint64) (offset uint64, found int, err error) {
-	var log Reader
-	if history, ok := s.store.history(); ok && !s.store.isRemote() {
-		log = history.Reader(mark)
-	}
+	log := s.indexedLog(mark)
 	offset = mark
 	// search adds the newest matches in [from, to) to the result, and reports whether the range has any records.
 	search := func(from, to uint64) (hasRecords bool, _ error) {
@@ -221,16 +253,21 @@ func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int
 		}
 		return hasRecords, nil
 	}
+	lookup := *q
+	lookup.Limit = n
 	for end, window := mark, uint64(minScanWindow); found < n; {
 		oldest := max(floor, s.searchFloor())
 		if oldest >= end {
 			break
 		}
 		var r seglog.KeyRange
-		if err := periodOf(ctx).ReadLog(func() { r = FindKeys(log, q, oldest, end, true) }); err != nil {
+		if err := cmp.Or(context.Cause(ctx), periodOf(ctx).ReadLog(func() { r = FindKeys(log, &lookup, oldest, end, true) })); err != nil {
 			return 0, 0, err
 		}
-		if !r.Indexed || (end-r.From)/denseSpacing < uint64(len(r.Candidates)) {
+		if len(r.Candidates) == lookup.Limit { // more are needed only if some do not match
+			lookup.Limit = min(2*lookup.Limit, maxScanWindow)
+		}
+		if dense := len(r.Candidates) > denseSpacing && (end-r.From)/denseSpacing < uint64(len(r.Candidates)); !r.Indexed || dense {
 			r.Candidates = nil
 			r.From = end - min(window, end-r.From)
 			hasRecords, err := search(r.From, end)
@@ -242,11 +279,45 @@ func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int
 			}
 		}
 		for i := len(r.Candidates) - 1; i >= 0 && found < n; i-- {
-			if _, err := search(r.Candidates[i], r.Candidates[i]+1); err != nil {
+			record, err := s.recordAt(ctx, log, r.Candidates[i], mark)
+			if err != nil {
 				return 0, 0, err
+			}
+			if record.Keyed && q.Match(record.Key) {
+				offset, found = record.Offset, found+1
 			}
 		}
 		end = r.From
 	}
 	return offset, found, nil
+}
+
+// recordAt returns the record at an offset below mark, or one without a key if there is none. The log may be nil. The result
+// shares its memory with a batch.
+func (s *Shard) recordAt(ctx context.Context, log Reader, offset, mark uint64) (Record, error) {
+	var e seglog.Event
+	var ok bool
+	if err := periodOf(ctx).ReadLog(func() { e, ok = EventAt(log, offset) }); err != nil {
+		return Record{}, err
+	}
+	if ok {
+		e.Attributes.TimeMicros = cmp.Or(e.Attributes.TimeMicros, e.BatchMicros)
+		return Record{offset, e.Payload, e.Attributes}, nil
+	}
+	records, _, err := s.read(ctx, ReadOptions{From: offset, End: offset + 1}, mark)
+	if _, removed := errors.AsType[*CursorError](err); err != nil && !removed {
+		return Record{}, err
+	}
+	if len(records) == 0 {
+		return Record{}, nil
+	}
+	return records[0], nil
+}
+
+// indexedLog returns a reader for FindKeys and EventAt, or nil if the shard has no log on this broker.
+func (s *Shard) indexedLog(mark uint64) Reader {
+	if history, ok := s.store.history(); ok && !s.store.isRemote() {
+		return history.Reader(mark)
+	}
+	return nil
 }

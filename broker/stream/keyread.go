@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
@@ -95,4 +96,31 @@ func (s *Shard) OffsetOfLast(ctx context.Context, keys wire.KeyFilter, n int, ma
 		end = from
 	}
 	return offset, nil
+}
+
+// LastOfKey returns the newest committed record of a key, which may be a tombstone. It may scan the whole shard, so ctx should
+// have a deadline.
+func (s *Shard) LastOfKey(ctx context.Context, key []byte) (r Record, found bool, err error) {
+	for {
+		mark := s.Mark()
+		offset, matches, err := s.searchLastMatches(ctx, exactKeyQuery(key), 1, s.oldestReadable(), mark)
+		if err == nil && matches > 0 {
+			r, err = s.recordAt(ctx, s.indexedLog(mark), offset, mark)
+		}
+		if err != nil {
+			return Record{}, false, err
+		}
+		// Compaction can remove the key's record during the search, in favor of one that was committed after the mark.
+		if found = matches > 0; found == r.Keyed && s.compactedBefore() <= mark {
+			r.Payload, r.Key, r.Headers, r.Publisher = slices.Clone(r.Payload), key, slices.Clone(r.Headers), slices.Clone(r.Publisher)
+			r.Private = nil
+			return r, found, nil
+		}
+		r = Record{}
+	}
+}
+
+// IndexServes reports whether the shard's key index, once it is built, can find the records that keys selects.
+func (s *Shard) IndexServes(keys wire.KeyFilter) bool {
+	return !keys.IsZero() && keyQuery(keys).IsIndexable() && s.indexedLog(0) != nil
 }

@@ -129,13 +129,16 @@ type pageReader struct {
 	extraBytes            int
 	records               []Record
 	spare                 []byte // a page buffer that no record references
+	// isIndexed is the result of prefersIndex for the offsets below indexedTo.
+	isIndexed bool
+	indexedTo uint64
 }
 
 // readNext reads one batch of frames from the ring or the history. On success it advances r.next or lowers r.end.
 func (r *pageReader) readNext(ctx context.Context) error {
 	s := r.shard
 	cur, _, _, inRing := s.tail.seek(r.next)
-	if inRing = inRing && r.next >= s.expiredBefore.Load(); inRing {
+	if inRing = inRing && r.next >= s.expiredBefore.Load() && !r.prefersIndex(ctx); inRing {
 		if frames := cur.chunk.buf[cur.byteOffset:cur.chunk.visible.Load()]; len(frames) > 0 {
 			return r.addFrames(frames, func(base uint64) int64 { return s.tail.timeAt(cur.chunk, base) })
 		}
@@ -148,6 +151,23 @@ func (r *pageReader) readNext(ctx context.Context) error {
 	}
 	r.next = r.end // the remaining offsets have no events
 	return nil
+}
+
+// prefersIndex reports whether a filtered read should look its records up in the log instead of scanning much of the tail ring.
+func (r *pageReader) prefersIndex(ctx context.Context) (indexed bool) {
+	if r.keys.IsZero() || r.end-r.next <= ringSearchOffsets {
+		return false
+	}
+	if r.next >= r.indexedTo {
+		q, log, from, to := keyQuery(r.keys), r.shard.indexedLog(r.next), r.next, r.end
+		var known seglog.KeyRange
+		if periodOf(ctx).ReadLog(func() { known = FindKeys(log, q, from, to, false) }) != nil {
+			return false
+		}
+		r.indexedTo = known.To
+		r.isIndexed = known.Indexed && uint64(len(known.Candidates)) <= (known.To-known.From)/denseSpacing
+	}
+	return r.isIndexed
 }
 
 func (r *pageReader) readLog(ctx context.Context, history History) error {

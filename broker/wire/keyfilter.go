@@ -19,6 +19,9 @@ const FeatureHiKeyFilter FeaturesHi = 0x0000_1000
 // ReasonKeyFilter is the ErrorDetail.Reason of an error caused by a key filter.
 const ReasonKeyFilter = "key_filter"
 
+// ReasonIndexing is the reason of a retryable CodeShardUnavailable error: a search by key timed out without the key index.
+const ReasonIndexing = "indexing"
+
 // Limits of a KeyFilter, and of a start at the last records.
 const (
 	MaxFilterTerms  = 256    // keys and prefixes

@@ -54,6 +54,13 @@ type StreamRecord struct {
 	Headers         Headers `json:"headers,omitempty"`
 }
 
+// Attributes returns the record's attributes, which share its memory.
+func (r *StreamRecord) Attributes() Attributes {
+	a := Attributes{TimeMicros: int64(r.TimestampMicros), Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers}
+	a.SetFields(r.RecordFields)
+	return a
+}
+
 // StreamRecords is the response to StreamRead.
 type StreamRecords struct {
 	Records    []StreamRecord `json:"records"`

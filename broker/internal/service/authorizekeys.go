@@ -38,6 +38,15 @@ func (s *Session) authorizeRead(t *wire.Target, filter wire.KeyFilter) (auth.Dec
 	return s.Authorize(readAction(t), *t)
 }
 
+// authorizeKey returns an error unless the session may read that key of a stream.
+func (s *Session) authorizeKey(t *wire.Target, key []byte) *stream.Error {
+	if readableKeys(s.principal, t).Covers(string(key), false) {
+		return s.joinTenant()
+	}
+	_, e := s.Authorize(auth.StreamRead, wire.Target{Tenant: t.Tenant, Namespace: t.Namespace, Name: t.Name})
+	return e
+}
+
 // authorizeAnyKey returns an error unless the session may read at least one key of a stream.
 func (s *Session) authorizeAnyKey(t *wire.Target) *stream.Error {
 	if readableKeys(s.principal, t) != nil {
@@ -64,6 +73,8 @@ func (c *Call) authorize() (e *stream.Error) {
 	switch m := c.request.(type) {
 	case *wire.StreamRead:
 		_, e = c.session.authorizeRead(&c.Target, m.KeyFilter)
+	case *wire.ValueGet:
+		e = c.session.authorizeKey(&c.Target, m.Key)
 	case *wire.OffsetForTime: // the response is only a position to start at
 		e = c.session.authorizeAnyKey(&c.Target)
 	case *wire.KafkaGroup:

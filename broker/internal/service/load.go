@@ -56,6 +56,10 @@ func (c *Call) CountSent(response wire.Message) {
 			r := &m.Records[i]
 			d.add(len(r.Payload) + len(r.Key) + len(r.Headers))
 		}
+	case *wire.ValueResult:
+		if r := m.Record; r != nil {
+			d.add(len(r.Payload) + len(r.Key) + len(r.Headers))
+		}
 	case *wire.GroupRecords:
 		for i := range m.Records {
 			r := &m.Records[i]

@@ -172,6 +172,9 @@ func offsetOfLast(ctx context.Context, shard *stream.Shard, keys wire.KeyFilter,
 	defer cancel()
 	offset, err := shard.OffsetOfLast(ctx, keys, n, mark)
 	if err != nil && errors.Is(context.Cause(ctx), errLastSearch) {
+		if shard.IndexServes(keys) {
+			return 0, indexingError()
+		}
 		e := KeyFilterError(errLastSearch)
 		e.Code = wire.CodeLimitExceeded
 		return 0, e

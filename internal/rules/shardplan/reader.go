@@ -11,6 +11,14 @@ import (
 // Any other reader only learns whether to merge, and which removed records are a gap.
 const confirmWait, briefConfirmWait = 10 * time.Second, time.Second
 
+// ConfirmationWait returns how long a reader of exact keys waits for a confirmation of the placement.
+func (l Layout) ConfirmationWait() time.Duration {
+	if l.Placement().Unbounded() {
+		return briefConfirmWait
+	}
+	return confirmWait
+}
+
 // Reader plans one subscription to a whole stream, so that each key's records are delivered in order. The caller opens
 // the shards that Open returns, delivers their records below Limit, and reports its progress with Advance.
 // A Reader is not safe for concurrent use.

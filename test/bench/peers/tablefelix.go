@@ -83,28 +83,34 @@ func (s *felixTable) connectReader(ctx context.Context, name string) (tableReade
 		return nil, nil, err
 	}
 	return func(ctx context.Context, untilSynced bool, apply func(string, []byte) error) error {
-		reading, stop := context.WithCancelCause(ctx)
-		defer stop(nil)
-		cfg := client.StreamConfig{SubscribeConfig: client.SubscribeConfig{Start: client.Earliest(), Metadata: true, LatestPerKey: name != plainReader}}
-		if untilSynced {
-			// A resumed subscription would distort the measurement.
-			cfg.OnSynced, cfg.OnLost = func() { stop(errSynced) }, stop
-		}
-		sub, err := c.SubscribeAll(ctx, keyedStream, cfg)
-		for err == nil {
-			var e client.ShardEvent
-			if e, err = sub.Next(reading); err == nil {
-				err = apply(string(e.Metadata.Key), e.Payload)
-			}
-		}
-		if errors.Is(err, context.Canceled) {
-			err = context.Cause(reading)
-		}
-		if errors.Is(err, errSynced) {
-			return nil
-		}
+		_, err := readTable(ctx, c, client.SubscribeConfig{LatestPerKey: name != plainReader}, untilSynced, apply)
 		return err
 	}, func() { _ = c.Close() }, nil // the reader has reported its errors
+}
+
+// readTable is a tableReader for the keys that selection selects. The subscription is nil after an error.
+func readTable(ctx context.Context, c *client.Client, selection client.SubscribeConfig, untilSynced bool, apply func(string, []byte) error) (*client.StreamSubscription, error) {
+	reading, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	cfg := client.StreamConfig{SubscribeConfig: selection}
+	if cfg.Start, cfg.Metadata = client.Earliest(), true; untilSynced {
+		// A resumed subscription would distort the measurement.
+		cfg.OnSynced, cfg.OnLost = func() { stop(errSynced) }, stop
+	}
+	sub, err := c.SubscribeAll(ctx, keyedStream, cfg)
+	for err == nil {
+		var e client.ShardEvent
+		if e, err = sub.Next(reading); err == nil {
+			err = apply(string(e.Metadata.Key), e.Payload)
+		}
+	}
+	if errors.Is(err, context.Canceled) {
+		err = context.Cause(reading)
+	}
+	if errors.Is(err, errSynced) {
+		return sub, nil
+	}
+	return nil, err
 }
 
 var errSynced = errors.New("the reader has the current values")

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -127,6 +128,9 @@ func wantOnlyReads(t *testing.T, c *client.Client) {
 	if state, err := c.State(ctx, demo, nil, "k"); err != nil || string(state.Value) != "v" {
 		t.Errorf("state: %+v, %v", state, err)
 	}
+	if _, found, err := c.Value(ctx, demo, []byte("absent")); err != nil || found {
+		t.Errorf("value of an absent key: got found %v and error %v, want neither", found, err)
+	}
 	if _, err := c.Request(ctx, &wire.ShardBounds{StreamRef: wire.StreamRef{TenantID: "dev", Namespace: "default", Stream: "demo"}}, nil); err != nil {
 		t.Errorf("bounds: %v", err)
 	}
@@ -138,7 +142,7 @@ func wantOnlyReads(t *testing.T, c *client.Client) {
 	}
 	groupRequests := 0
 	for name := range service.Handlers {
-		if name == "stream_read" || name == "offset_for_time" || name == "state_get" || name == "shard_bounds" || name == "kafka_topic_list" {
+		if slices.Contains([]string{"stream_read", "offset_for_time", "state_get", "value_get", "shard_bounds", "kafka_topic_list"}, name) {
 			continue
 		}
 		request, ok := wire.NewMessage(name).(wire.ShardRequest)

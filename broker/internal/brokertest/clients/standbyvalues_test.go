@@ -144,7 +144,7 @@ func TestReadsOnALaggingStandbyNameTheirCause(t *testing.T) {
 		source.produceInTurn(0, 0, 1)
 		source.growTo(3)
 		s.copyFrom(source)
-		s.wantValueError("k", "a standby has not copied them yet")
+		s.wantValueError("k", "the standby has not copied the records")
 		s.check("GET "+streamURL+"value?key=k", "", http.StatusServiceUnavailable, "the standby has not copied the records")
 
 		for offset, want := range map[uint64]string{1: "has not copied the requested offset", 1798988202000001: "if it is from a drill"} {

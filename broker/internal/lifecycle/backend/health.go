@@ -262,6 +262,10 @@ func (r monitoredReader) FindKeys(q *seglog.KeyQuery, from, to uint64, backward 
 	return stream.FindKeys(r.Reader, q, from, to, backward)
 }
 
+func (r monitoredReader) EventAt(offset uint64) (seglog.Event, bool) {
+	return stream.EventAt(r.Reader, offset)
+}
+
 // ReadFailed records a failed read of the log.
 func (h *Health) ReadFailed(err error) {
 	_, tooOld := errors.AsType[*seglog.TooOldError](err)

@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/base/notify"
+	"felix.dev/felix/broker/internal/base/readcache"
 	"felix.dev/felix/broker/internal/base/statemem"
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/internal/lifecycle/sizelimit"
@@ -35,6 +36,7 @@ type Env struct {
 	Reserve       *datadir.Reserve
 	Memory        *memory.Budget
 	StateMemory   *statemem.Pool
+	ReadCache     *readcache.Cache
 	// CompactionDue wakes the cleaner. Its capacity is 1.
 	CompactionDue chan struct{}
 	// RedirectTime is the longest time over which a former leader redirects its subscribers.
@@ -110,6 +112,7 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 		MayPunch: func() bool { return env.Capabilities.Enabled(capability.PartialSegments) },
 
 		ReserveKeyIndexer: env.reserveKeyIndexer,
+		ReadCache:         env.ReadCache,
 		CompactionDue:     func() { sleep.Wake(env.CompactionDue) },
 	}
 	if cfg.First != e.FirstOffsets[i] {

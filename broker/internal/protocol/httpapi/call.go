@@ -27,5 +27,6 @@ func call[R wire.Message](ctx context.Context, req *request, m wire.ShardRequest
 	case !ok:
 		return response, c.Classify(errors.New("httpapi: unexpected response " + out.MessageType()))
 	}
+	c.CountSent(out)
 	return response, nil
 }

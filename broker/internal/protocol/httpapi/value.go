@@ -52,7 +52,7 @@ func (h *handler) streamValue(w http.ResponseWriter, r *http.Request, query url.
 	var body []byte
 	key := shardplan.ExactKeys(req.keys)[0]
 	found, contentType := false, opaqueType
-	_, err = h.lookUp(ctx, req, key, func(shard uint32, record *stream.Record) (err error) {
+	err = h.readValue(ctx, req, key, func(shard uint32, record *stream.Record) (err error) {
 		if found = !record.Null; asJSON {
 			contentType = "application/json"
 			body, err = appendRecord(nil, shard, record)
@@ -72,6 +72,20 @@ func (h *handler) streamValue(w http.ResponseWriter, r *http.Request, query url.
 		return e
 	}
 	return nil
+}
+
+// readValue calls newer with the newest record of the request's only key, if there is one. It may call it with older records first.
+func (h *handler) readValue(ctx context.Context, req *request, key []byte, newer func(uint32, *stream.Record) error) error {
+	result, err := call[*wire.ValueResult](ctx, req, &wire.ValueGet{StreamRef: req.name.Ref(), Key: key}, len(key))
+	if e, ok := errors.AsType[*stream.Error](err); ok && e.Code == wire.CodeFeatureNotEnabled { // the leader or upstream runs 0.5.0
+		_, err = h.lookUp(ctx, req, key, newer)
+		return err
+	}
+	if err != nil || result.Record == nil {
+		return err
+	}
+	r := result.Record
+	return newer(result.Shard, &stream.Record{Offset: r.Offset, Payload: r.Payload, Attributes: r.Attributes()})
 }
 
 // lookUp returns the shard with the newest record of the request's only key, or the key's shard if there is no record. It

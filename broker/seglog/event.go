@@ -1,0 +1,233 @@
+package seglog
+
+import (
+	"hash/crc32"
+	"slices"
+	"sort"
+
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/base/readcache"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/wire"
+)
+
+// A Cursor finds an offset by reading all records since the previous entry of the sparse index, and then decodes a whole
+// batch. That suits scans, but a read by key wants one small event. EventAt therefore caches two things: a span, which has
+// the position of each record between two index entries, and the decoded form of a batch. Both belong to a segment.
+// Compaction, repair and Reset replace segments, so nothing needs to be invalidated.
+
+const (
+	// smallRecordBytes is the size of a record that costs less to read again than to cache.
+	smallRecordBytes = 2 << 10
+	// eventsPerBookmark limits the events that EventAt decodes in order to reach one.
+	eventsPerBookmark = 32
+	// Estimates of the memory of an indexEntry, a decodedRun and a bookmark.
+	spanEntryBytes, decodedRunBytes, bookmarkBytes = 16, 96, 256
+)
+
+// Event is one event with metadata. Its memory is shared, and must not be modified.
+type Event struct {
+	Payload []byte
+	// Attributes has a time only if the event has its own. Otherwise BatchMicros is the append time.
+	Attributes  wire.Attributes
+	BatchMicros int64
+}
+
+// EventAt calls Log.EventAt on the cursor's log. It does not move the cursor.
+func (c *Cursor) EventAt(offset uint64) (e Event, ok bool) { return c.l.EventAt(offset) }
+
+// EventAt returns the event at an offset, or the zero Event if the offset has none with metadata. It is faster than a Cursor
+// for scattered offsets. If ok is false, the caller must use a Cursor, which also reports any error.
+func (l *Log) EventAt(offset uint64) (e Event, ok bool) {
+	s := l.segmentWith(offset)
+	if l.cfg.ReadCache == nil || s == nil || s.headerErr != nil || offset < l.Oldest() || offset >= l.Next() {
+		return Event{}, false
+	}
+	f, ok, err := s.acquire(l.fs)
+	if err != nil || !ok {
+		return Event{}, false
+	}
+	defer l.releaseSegment(s)
+	start, end, ok := l.locateRecord(s, f, offset)
+	if !ok {
+		return Event{}, false
+	}
+	key := readcache.Key{Owner: s, Part: start.pos}
+	batch := readcache.Get[*decodedBatch](l.cfg.ReadCache, key)
+	if batch == nil {
+		if batch = l.decodeRecord(s, f, start, int(end-start.pos)); batch == nil {
+			return Event{}, false
+		}
+		if batch.bytes > smallRecordBytes {
+			l.cfg.ReadCache.Put(key, batch, batch.bytes)
+		}
+	}
+	return batch.eventAt(offset), true
+}
+
+// segmentWith returns the segment that contains an offset below Next, or nil if it was removed.
+func (l *Log) segmentWith(offset uint64) *segment {
+	segs := *l.segs.Load()
+	if i := sort.Search(len(segs), func(i int) bool { return segs[i].base > offset }); i > 0 {
+		return segs[i-1]
+	}
+	return nil
+}
+
+// span has the locations of consecutive records, followed by the end of the last one. It is immutable.
+type span []indexEntry
+
+// locateRecord returns the location of the record that contains offset, and the position after it.
+func (l *Log) locateRecord(s *segment, f vfs.File, offset uint64) (start indexEntry, end int64, ok bool) {
+	first, err := l.lookup(s, f, offset)
+	if err != nil {
+		return start, 0, false
+	}
+	key := readcache.Key{Owner: s, Part: -first.pos} // batches have the positive parts
+	records := readcache.Get[span](l.cfg.ReadCache, key)
+	if records == nil {
+		records = span{first}
+	}
+	for records[len(records)-1].offset <= offset {
+		longer := l.extendSpan(s, f, records)
+		if len(longer) == len(records) {
+			return start, 0, false
+		}
+		records = longer
+		l.cfg.ReadCache.Put(key, records, cap(records)*spanEntryBytes)
+	}
+	i := sort.Search(len(records), func(i int) bool { return records[i].offset > offset })
+	return records[i-1], records[i].pos, true
+}
+
+// extendSpan returns a copy of records with the valid headers that follow it, up to the next entry of the sparse index.
+func (l *Log) extendSpan(s *segment, f vfs.File, records span) span {
+	at, end := records[len(records)-1], s.end.Load()
+	from := at.pos
+	remaining := max(records[0].pos+int64(l.cfg.IndexEvery)-from, 0)
+	size := int(max(min(remaining+maxHeaderLen, end-from), 0))
+	buf := bufpool.Take(size)
+	defer buf.Give()
+	n, _ := f.ReadAt(buf.B[:size], from) // after an error the span ends early
+	for records = slices.Clip(records); at.pos-from < int64(n); records = append(records, at) {
+		h, err := parseRecordHeader(buf.B[at.pos-from:n], s.seed)
+		if err != nil || h.base != at.offset || at.pos+int64(h.size()) > end {
+			break
+		}
+		at = indexEntry{offset: h.next(), pos: at.pos + int64(h.size())}
+	}
+	return records
+}
+
+// decodedBatch has the events with metadata of one record. It is immutable.
+type decodedBatch struct {
+	runs   []decodedRun
+	micros int64
+	bytes  int
+}
+
+// decodedRun is a frame's events. A sparse record has several.
+type decodedRun struct {
+	base      uint64
+	records   wire.Records
+	bookmarks []bookmark // after each eventsPerBookmark events
+}
+
+// bookmark is the state of a reader in a run.
+type bookmark struct {
+	attributes wire.AttributeReader
+	payloads   []byte
+}
+
+// decodeRecord reads the record at start. It returns nil if that is unreadable, or too large for the cache.
+func (l *Log) decodeRecord(s *segment, f vfs.File, start indexEntry, size int) *decodedBatch {
+	if !l.cfg.ReadCache.Fits(size) {
+		return nil
+	}
+	raw := make([]byte, size)
+	n, _ := f.ReadAt(raw, start.pos)
+	h, err := parseRecordHeader(raw[:n], s.seed)
+	if err != nil || h.base != start.offset || h.size() != n {
+		return nil
+	}
+	r := h.record(raw[h.headerLen():])
+	isEncoded := h.compressed || h.kind == KindSparse
+	if isEncoded {
+		size = h.frameBytes(r.Frame)
+	}
+	if crc32.Checksum(r.Frame, castagnoli) != h.bodyCRC || !l.cfg.ReadCache.Fits(size) {
+		return nil
+	}
+	batch := &decodedBatch{micros: h.time}
+	if !r.HasMetadata() {
+		return batch
+	}
+	if r, err = r.Expand(); err != nil {
+		return nil
+	}
+	var frames []byte
+	if h.kind == KindSparse {
+		frames = make([]byte, 0, size)
+	}
+	err = r.eachPart(0, func(part Record) (bool, error) {
+		if part.Kind != KindEvents {
+			return true, nil
+		}
+		if h.kind == KindSparse { // the part's memory is reused
+			frames = append(frames, part.Frame...)
+			part.Frame = frames[len(frames)-len(part.Frame):]
+		}
+		return true, batch.add(&part)
+	})
+	if batch.bytes += size; err != nil || !l.cfg.ReadCache.Fits(batch.bytes) {
+		return nil
+	}
+	return batch
+}
+
+func (b *decodedBatch) add(r *Record) error {
+	records, err := wire.FrameRecords(r.Frame)
+	if err != nil {
+		return err
+	}
+	run := decodedRun{base: r.Base, records: records, bookmarks: make([]bookmark, (records.Count-1)/eventsPerBookmark)}
+	at := run.start()
+	for i := range run.bookmarks {
+		at.advance(eventsPerBookmark)
+		run.bookmarks[i] = at
+	}
+	b.runs = append(b.runs, run)
+	b.bytes += decodedRunBytes + len(run.bookmarks)*bookmarkBytes
+	return nil
+}
+
+func (r *decodedRun) start() bookmark { return bookmark{r.records.Meta.Reader(0), r.records.Bytes} }
+
+// advance passes n events, and returns the last of them.
+func (m *bookmark) advance(n uint32) (e Event) {
+	passed := 0
+	for _, payload := range (wire.Records{Count: n, Bytes: m.payloads}).All() {
+		e.Payload, e.Attributes = payload, m.attributes.Next()
+		passed += len(payload)
+	}
+	m.payloads = m.payloads[passed+int(n)*payloadPrefixLen:]
+	return e
+}
+
+// payloadPrefixLen is the size of the length that precedes each payload of wire.Records.
+var payloadPrefixLen = len(wire.AppendRecord(nil, nil))
+
+func (b *decodedBatch) eventAt(offset uint64) Event {
+	i := sort.Search(len(b.runs), func(i int) bool { return b.runs[i].base > offset }) - 1
+	if i < 0 || offset-b.runs[i].base >= uint64(b.runs[i].records.Count) {
+		return Event{}
+	}
+	run := &b.runs[i]
+	index, at := uint32(offset-run.base), run.start()
+	if index >= eventsPerBookmark {
+		at = run.bookmarks[index/eventsPerBookmark-1]
+	}
+	e := at.advance(index%eventsPerBookmark + 1)
+	e.BatchMicros = b.micros
+	return e
+}
