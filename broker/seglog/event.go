@@ -20,7 +20,7 @@ const (
 	// smallRecordBytes is the size of a record that costs less to read again than to cache.
 	smallRecordBytes = 2 << 10
 	// eventsPerBookmark limits the events that EventAt decodes in order to reach one.
-	eventsPerBookmark = 32
+	eventsPerBookmark = 16
 	// Estimates of the memory of an indexEntry, a decodedRun and a bookmark.
 	spanEntryBytes, decodedRunBytes, bookmarkBytes = 16, 96, 256
 )

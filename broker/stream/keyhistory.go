@@ -222,13 +222,15 @@ func (m *matchingReader) filter(out, in *seglog.Page, maxBytes int) error {
 // match, it returns the offset of the oldest and their number. If none does, it returns mark and 0.
 // Without an index it may scan the whole shard, so ctx should have a deadline.
 func (s *Shard) OffsetOfLastMatches(ctx context.Context, q *seglog.KeyQuery, n int, mark uint64) (offset uint64, found int, err error) {
-	return s.searchLastMatches(ctx, q, n, 0, mark)
+	oldest, found, err := s.searchLastMatches(ctx, q, n, 0, mark)
+	return oldest.Offset, found, err
 }
 
-// searchLastMatches implements OffsetOfLastMatches for the offsets in [floor, mark).
-func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int, floor, mark uint64) (offset uint64, found int, err error) {
+// searchLastMatches implements OffsetOfLastMatches for the offsets in [floor, mark). It returns the whole record at that
+// offset if n is 1, which shares its memory with a batch.
+func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int, floor, mark uint64) (result Record, found int, err error) {
 	log := s.indexedLog(mark)
-	offset = mark
+	result.Offset = mark
 	// search adds the newest matches in [from, to) to the result, and reports whether the range has any records.
 	search := func(from, to uint64) (hasRecords bool, _ error) {
 		var matches []uint64
@@ -243,13 +245,13 @@ func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int
 			}
 			for i := range records {
 				if r := &records[i]; r.Keyed && q.Match(r.Key) {
-					matches = append(matches, r.Offset)
+					matches, result = append(matches, r.Offset), *r
 				}
 			}
 			from, hasRecords, matches = next, hasRecords || len(records) > 0, matches[max(len(matches)-(n-found), 0):]
 		}
 		if len(matches) > 0 {
-			offset, found = matches[0], found+len(matches)
+			result.Offset, found = matches[0], found+len(matches)
 		}
 		return hasRecords, nil
 	}
@@ -262,7 +264,7 @@ func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int
 		}
 		var r seglog.KeyRange
 		if err := cmp.Or(context.Cause(ctx), periodOf(ctx).ReadLog(func() { r = FindKeys(log, &lookup, oldest, end, true) })); err != nil {
-			return 0, 0, err
+			return Record{}, 0, err
 		}
 		if len(r.Candidates) == lookup.Limit { // more are needed only if some do not match
 			lookup.Limit = min(2*lookup.Limit, maxScanWindow)
@@ -272,7 +274,7 @@ func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int
 			r.From = end - min(window, end-r.From)
 			hasRecords, err := search(r.From, end)
 			if err != nil {
-				return 0, 0, err
+				return Record{}, 0, err
 			}
 			if window = min(2*window, 1<<62); hasRecords { // the window grows without limit only to cross a gap
 				window = min(window, maxScanWindow)
@@ -281,15 +283,15 @@ func (s *Shard) searchLastMatches(ctx context.Context, q *seglog.KeyQuery, n int
 		for i := len(r.Candidates) - 1; i >= 0 && found < n; i-- {
 			record, err := s.recordAt(ctx, log, r.Candidates[i], mark)
 			if err != nil {
-				return 0, 0, err
+				return Record{}, 0, err
 			}
 			if record.Keyed && q.Match(record.Key) {
-				offset, found = record.Offset, found+1
+				result, found = record, found+1
 			}
 		}
 		end = r.From
 	}
-	return offset, found, nil
+	return result, found, nil
 }
 
 // recordAt returns the record at an offset below mark, or one without a key if there is none. The log may be nil. The result

@@ -58,8 +58,8 @@ func (s *Shard) OffsetOfLastInRing(ctx context.Context, keys wire.KeyFilter, n i
 		floor = mark
 	}
 	floor = max(floor, s.expiredBefore.Load(), mark-min(mark, ringSearchOffsets))
-	offset, found, err := s.searchLastMatches(ctx, keyQuery(keys), n, floor, mark)
-	return offset, err == nil && (found == n || floor <= s.searchFloor())
+	oldest, found, err := s.searchLastMatches(ctx, keyQuery(keys), n, floor, mark)
+	return oldest.Offset, err == nil && (found == n || floor <= s.searchFloor())
 }
 
 // OffsetOfLast returns the offset of the nth last record below mark that keys selects, or of the oldest if there are
@@ -103,24 +103,23 @@ func (s *Shard) OffsetOfLast(ctx context.Context, keys wire.KeyFilter, n int, ma
 func (s *Shard) LastOfKey(ctx context.Context, key []byte) (r Record, found bool, err error) {
 	for {
 		mark := s.Mark()
-		offset, matches, err := s.searchLastMatches(ctx, exactKeyQuery(key), 1, s.oldestReadable(), mark)
-		if err == nil && matches > 0 {
-			r, err = s.recordAt(ctx, s.indexedLog(mark), offset, mark)
-		}
+		r, matches, err := s.searchLastMatches(ctx, exactKeyQuery(key), 1, s.oldestReadable(), mark)
 		if err != nil {
 			return Record{}, false, err
 		}
 		// Compaction can remove the key's record during the search, in favor of one that was committed after the mark.
-		if found = matches > 0; found == r.Keyed && s.compactedBefore() <= mark {
+		if s.compactedBefore() <= mark {
 			r.Payload, r.Key, r.Headers, r.Publisher = slices.Clone(r.Payload), key, slices.Clone(r.Headers), slices.Clone(r.Publisher)
 			r.Private = nil
-			return r, found, nil
+			return r, matches > 0, nil
 		}
-		r = Record{}
 	}
 }
 
 // IndexServes reports whether the shard's key index, once it is built, can find the records that keys selects.
 func (s *Shard) IndexServes(keys wire.KeyFilter) bool {
-	return !keys.IsZero() && keyQuery(keys).IsIndexable() && s.indexedLog(0) != nil
+	return !keys.IsZero() && keyQuery(keys).IsIndexable() && s.CanIndexKeys()
 }
+
+// CanIndexKeys reports whether the shard has a log on this broker.
+func (s *Shard) CanIndexKeys() bool { return s.indexedLog(0) != nil }

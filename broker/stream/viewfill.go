@@ -162,19 +162,12 @@ func (f *fill) search(keys [][]byte) error {
 		return err
 	}
 	for _, key := range keys {
-		offset, found, err := s.searchLastMatches(ctx, exactKeyQuery(key), 1, f.from, f.to)
+		record, found, err := s.searchLastMatches(ctx, exactKeyQuery(key), 1, f.from, f.to)
 		if err != nil {
 			return err
 		}
-		if found == 0 {
-			continue
-		}
-		records, _, err := s.read(ctx, ReadOptions{From: offset, End: offset + 1}, s.Mark())
-		if err != nil {
-			return err
-		}
-		for i := range records { // none if compaction has removed the record, which a later one then supersedes
-			f.add(&records[i])
+		if found > 0 {
+			f.add(&record)
 		}
 	}
 	if err := s.checkHorizon(wire.HorizonAt(f.horizon), f.from); err != nil {

@@ -34,14 +34,12 @@ func serveValues(ctx context.Context, calls []*Call, finish FinishFunc) {
 	if slices.ContainsFunc(calls, func(c *Call) bool { return As[*wire.ValueGet](c.request).Shard == nil }) {
 		err = search.confirmLayout(ctx, first.svc)
 	}
-	searching, cancel := context.WithTimeoutCause(ctx, lastSearchTimeout, errLastSearch)
-	defer cancel()
 	for _, c := range calls {
 		if err != nil {
 			finish(c, nil, err)
 			continue
 		}
-		result, err := search.serve(searching, c, As[*wire.ValueGet](c.request))
+		result, err := search.serve(ctx, c, As[*wire.ValueGet](c.request))
 		finish(c, result, err)
 	}
 }
@@ -173,7 +171,7 @@ func (v *valueSearch) lastOfKey(ctx context.Context, shard *stream.Shard, index 
 	}
 	r, found, err := shard.LastOfKey(ctx, key)
 	switch {
-	case err != nil && errors.Is(context.Cause(ctx), errLastSearch):
+	case errors.Is(err, context.DeadlineExceeded) && shard.CanIndexKeys():
 		return nil, indexingError()
 	case err != nil:
 		return nil, err

@@ -8,8 +8,8 @@ import "felix.dev/felix/broker/wire"
 // maxReusedNameBytes limits the total size of the names in Decoder.lastCache. Longer names are allocated each time.
 const maxReusedNameBytes = 1 << 10
 
-// appendCacheMessage encodes a cache get or put, or its response. For other messages it returns dst and false.
-func appendCacheMessage(dst []byte, message wire.Message) ([]byte, bool) {
+// appendDirectly encodes a cache get or put, a value read, or their responses. For other messages it returns dst and false.
+func appendDirectly(dst []byte, message wire.Message) ([]byte, bool) {
 	w := beginMap(dst)
 	switch m := message.(type) {
 	case *wire.CacheGet:
@@ -35,13 +35,13 @@ func appendCacheMessage(dst []byte, message wire.Message) ([]byte, bool) {
 		w.uint("request_id", m.RequestID)
 		w.optionalUint("version", m.Version)
 	default:
-		return dst, false
+		return appendValueMessage(dst, message)
 	}
 	return w.b, true
 }
 
-// decodeCacheMessage decodes a cache get or put, or its response. It returns nil for other or invalid input.
-func (d *Decoder) decodeCacheMessage(typ, body []byte) (m wire.Message) {
+// decodeDirectly decodes a cache get or put, its response, or a value read. It returns nil for other or invalid input.
+func (d *Decoder) decodeDirectly(typ, body []byte) (m wire.Message) {
 	r := readMap(body)
 	switch string(typ) {
 	case "cache_get":
@@ -56,6 +56,8 @@ func (d *Decoder) decodeCacheMessage(typ, body []byte) (m wire.Message) {
 			CacheRef: d.cacheRef(&r), Key: r.text("key", ""), Value: r.bytes("value"),
 			Version: r.optionalUint("version"), ExpiresAtMillis: r.uint("expires_at_millis"), RequestID: r.optionalUint("request_id"),
 		}
+	case "value_get":
+		return d.decodeValueGet(body)
 	case "cache_ok":
 		m = &wire.CacheOK{RequestID: r.uint("request_id"), Version: r.optionalUint("version")}
 	}

@@ -26,11 +26,11 @@ func matchesLibrary[T any, M interface {
 	wire.Message
 }](t *rapid.T) {
 	want := M(new(rapid.Make[T]().Draw(t, "message")))
-	got, ok := appendCacheMessage([]byte("kept"), want)
+	got, ok := appendDirectly([]byte("kept"), want)
 	if encoded := append([]byte("kept"), libraryBytes(t, want)...); !ok || !bytes.Equal(got, encoded) {
 		t.Fatalf("encoded %x, the library %x", got, encoded)
 	}
-	decoded := new(Decoder).decodeCacheMessage([]byte(want.MessageType()), got[len("kept"):])
+	decoded := new(Decoder).decodeDirectly([]byte(want.MessageType()), got[len("kept"):])
 	clear(got)
 	if diff := cmp.Diff(wire.Message(want), decoded); diff != "" {
 		t.Fatalf("-want +got:\n%s", diff)
@@ -83,6 +83,7 @@ func FuzzDecodeCacheMessage(f *testing.F) {
 		&wire.CachePut{CacheRef: ref, Key: strings.Repeat("k", 24), Value: []byte{}, TTLMillis: new(uint64(1 << 16))},
 		&wire.CacheValue{CacheRef: ref, Value: make([]byte, 256), ExpiresAtMillis: math.MaxUint64},
 		&wire.CacheValue{},
+		&wire.ValueGet{StreamRef: wire.StreamRef{Stream: "s"}, Key: []byte("k")},
 		&wire.CacheOK{RequestID: 255, Version: new(uint64(0))},
 	} {
 		b := libraryBytes(f, m)
@@ -91,7 +92,7 @@ func FuzzDecodeCacheMessage(f *testing.F) {
 		f.Add(m.MessageType(), append(b, 0))
 	}
 	f.Fuzz(func(t *testing.T, typ string, body []byte) {
-		got := new(Decoder).decodeCacheMessage([]byte(typ), body)
+		got := new(Decoder).decodeDirectly([]byte(typ), body)
 		if got == nil {
 			return
 		}
@@ -100,7 +101,7 @@ func FuzzDecodeCacheMessage(f *testing.F) {
 		if diff := cmp.Diff(want, got); diff != "" || err != nil {
 			t.Errorf("%v: -library +got:\n%s", err, diff)
 		}
-		if again, _ := appendCacheMessage(nil, got); !bytes.Equal(again, libraryBytes(t, got)) {
+		if again, _ := appendDirectly(nil, got); !bytes.Equal(again, libraryBytes(t, got)) {
 			t.Errorf("%+v is encoded as %x", got, again)
 		}
 	})

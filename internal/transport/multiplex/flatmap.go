@@ -6,12 +6,13 @@ import (
 	"unicode/utf8"
 )
 
-// The CBOR major types and the one simple value that flat maps use.
+// The CBOR major types and the simple values that flat maps use.
 const (
 	majorUint  = 0 << 5
 	majorBytes = 2 << 5
 	majorText  = 3 << 5
 	majorMap   = 5 << 5
+	cborTrue   = 0xf5
 	null       = 0xf6
 
 	majorMask = 7 << 5
@@ -51,6 +52,12 @@ func (w *mapWriter) appendHead(major byte, n uint64) {
 func (w *mapWriter) null(name string) {
 	w.appendName(name)
 	w.b = append(w.b, null)
+}
+
+// flag appends a field that is true.
+func (w *mapWriter) flag(name string) {
+	w.appendName(name)
+	w.b = append(w.b, cborTrue)
 }
 
 func (w *mapWriter) uint(name string, v uint64) {

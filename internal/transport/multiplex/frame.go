@@ -75,7 +75,7 @@ func Append(dst []byte, f *Frame) ([]byte, error) {
 	}
 	if f.Message != nil && err == nil {
 		var done bool
-		if b, done = appendCacheMessage(b, f.Message); !done {
+		if b, done = appendDirectly(b, f.Message); !done {
 			b, err = appendCBOR(b, f.Message)
 		}
 	}
@@ -101,7 +101,9 @@ func IsFrame(payload []byte) bool { return len(payload) >= prefixLen && payload[
 
 // Decoder decodes the frames of one request stream, and is not safe for concurrent use. The zero value is ready to use.
 type Decoder struct {
-	lastCache wire.CacheRef // names from the last cache message, reused to avoid allocating equal strings
+	// The names in the last messages are reused, to avoid allocating equal strings.
+	lastStream wire.StreamRef
+	lastCache  wire.CacheRef
 }
 
 // Request decodes a client's frame. A message that is not a wire.ShardRequest becomes a *wire.Unknown. On an error, the
@@ -138,7 +140,7 @@ func (d *Decoder) decode(payload []byte, mode cbor.DecMode) (f Frame, err error)
 }
 
 func (d *Decoder) decodeMessage(typ, body []byte, mode cbor.DecMode) (wire.Message, error) {
-	m := d.decodeCacheMessage(typ, body)
+	m := d.decodeDirectly(typ, body)
 	decoded := m != nil
 	if !decoded {
 		m = wire.NewMessage(string(typ))
