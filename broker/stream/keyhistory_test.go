@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/memory"
+	"felix.dev/felix/broker/internal/base/readcache"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/broker/vfs/faultfs"
@@ -81,9 +83,10 @@ func TestReadsByKeyEqualAScanAfterCrashesAndCorruption(t *testing.T) {
 		var shard *Shard
 		open := func() {
 			var err error
+			cache := []*readcache.Cache{nil, readcache.New(nil), readcache.New(nil), readcache.New(memory.New(1<<20, nil))}[rng.IntN(4)]
 			shard, err = Open(Config{}, func(Hooks) (Log, error) {
 				var err error
-				log, _, err = seglog.Open(seglog.Config{FS: disk, Dir: "/log", SegmentBytes: 32 << 10, IndexEvery: 256, Fsync: seglog.FsyncManual})
+				log, _, err = seglog.Open(seglog.Config{FS: disk, Dir: "/log", SegmentBytes: 32 << 10, IndexEvery: 256, Fsync: seglog.FsyncManual, ReadCache: cache})
 				return Segments(log), err
 			})
 			testkit.Must(t, err)
@@ -95,7 +98,7 @@ func TestReadsByKeyEqualAScanAfterCrashesAndCorruption(t *testing.T) {
 		}
 		grow := func() {
 			for range rng.IntN(60) {
-				keys, size := make([]string, 1+rng.IntN(30)), rng.IntN(20)
+				keys, size := make([]string, 1+rng.IntN(1<<rng.IntN(8))), rng.IntN(20)
 				if rng.IntN(400) == 0 {
 					keys, size = keys[:1], largeFrameBytes+1
 				}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/readcache"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/testkit"
 )
@@ -26,7 +27,7 @@ func liveHeapBytes() float64 {
 func BenchmarkLastRecordsOfKey(b *testing.B) {
 	for _, mib := range []int{200, 2048} {
 		b.Run(fmt.Sprint(mib, "MiB"), func(b *testing.B) {
-			cfg := seglog.Config{Dir: b.TempDir(), Fsync: seglog.FsyncManual}
+			cfg := seglog.Config{Dir: b.TempDir(), Fsync: seglog.FsyncManual, ReadCache: readcache.New(nil)}
 			log, _, err := seglog.Open(cfg)
 			testkit.Must(b, err)
 			total, payload, keys := mib<<10, make([]byte, 1000), make([]string, 16)

@@ -42,6 +42,8 @@ type keyOrder struct {
 	tables  []*liveTable
 	shared  tableEnv
 
+	valueReads []valueRead // not checked yet
+
 	kills, messageIDs, outdatedCounts, skewed, restored bool
 }
 

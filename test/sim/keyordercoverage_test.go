@@ -19,6 +19,7 @@ const (
 	sawReset            situation = "an SSE table was reset"
 	sawRemovedValue     situation = "a settled table lacked a value that retention had removed"
 	sawOutdatedValue    situation = "a settled table had another shard's older value, because retention had removed the last"
+	sawRacingValueRead  situation = "a write was acknowledged during a value read"
 	sawSettledGo        situation = "a Go table settled"
 	sawSettledSSE       situation = "an SSE table settled"
 )
@@ -26,5 +27,5 @@ const (
 var keyOrderSituations = []situation{
 	sawSettledGo, sawSettledSSE, sawCrash, sawFailover, sawAddition, sawMixedWriters, sawTrim, sawSizeLimit, sawViewEviction,
 	sawExpiredTombstone, sawRestore, sawPlannedPromotion, sawForcedPromotion, sawLostValue, sawFollower, sawRelay, sawReset,
-	sawRemovedValue, sawOutdatedValue,
+	sawRemovedValue, sawOutdatedValue, sawRacingValueRead,
 }

@@ -59,7 +59,8 @@ func (k *keyOrder) startTable(t *liveTable, servers []*server, delay time.Durati
 	return t
 }
 
-// disturbTables runs some writes and then an event. Meanwhile new tables open, and others are offline or reconnect.
+// disturbTables runs some writes and then an event. Meanwhile values are read, new tables open, and others are offline or
+// reconnect.
 func (k *keyOrder) disturbTables(offlineShare float64, event func()) {
 	var offline []*liveTable
 	for _, t := range k.tables {
@@ -72,6 +73,7 @@ func (k *keyOrder) disturbTables(offlineShare float64, event func()) {
 	}
 	k.openTables(1+k.rand.IntN(2), pick(k.run, 100*time.Millisecond, 400*time.Millisecond, 2*time.Second))
 	first := len(k.model.writes)
+	defer k.readValues()()
 	k.writeSome(k.writers)
 	if t := pick(k.run, k.tables...); k.oneIn(2) {
 		k.logf("disconnect %s", t.name)
@@ -140,6 +142,7 @@ func (k *keyOrder) settleTables() {
 		}
 	}
 	k.shared.restoring.Store(false)
+	k.checkValueReads()
 	for _, t := range k.tables {
 		t.markSettled(&k.model)
 		k.noteSettled(t)

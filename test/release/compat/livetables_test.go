@@ -40,8 +40,14 @@ func TestTablesOfAReleasedBroker(t *testing.T) {
 			return table, table.WaitSynced(ctx)
 		}
 		_, err = load(direct)
+		wantValue := func(where string, c *client.Client) {
+			if e, _, err := c.Value(ctx, prices, []byte("7")); err != nil || string(e.Payload) != fmt.Sprint(updates-1) {
+				t.Errorf("read a value %s: got %q and error %v, want %d", where, e.Payload, err, updates-1)
+			}
+		}
 		if released.format >= 9 {
 			testkit.Must(t, err)
+			wantValue("from the released broker", direct)
 		} else if !errors.As(err, new(*client.UnsupportedError)) {
 			t.Errorf("load from the released broker: got %v, want an UnsupportedError", err)
 		}
@@ -61,8 +67,26 @@ func TestTablesOfAReleasedBroker(t *testing.T) {
 			return
 		}
 		testkit.Must(t, err)
+		wantValue("through a relay", through)
 		if value, _ := table.Get("7"); table.Len() != keys || string(value) != fmt.Sprint(updates-1) {
 			t.Errorf("load through a relay: got %d keys and the value %q, want %d and %d", table.Len(), value, keys, updates-1)
+		}
+	})
+}
+
+func TestReleasedClientReadsValues(t *testing.T) {
+	t.Parallel()
+	forEachStatefulRelease(t, func(t *testing.T, released *build) {
+		if released.format < 9 { // it has no value reads
+			return
+		}
+		d := newStandalone(t, current)
+		d.startAll(t, current)
+		d.felix(t, current, "stream", "create", "prices")
+		_, err := d.dial(t).Publish(t.Context(), client.Stream{Namespace: "default", Name: "prices"}, client.Message{Key: []byte("tea"), Payload: []byte("17")})
+		testkit.Must(t, err)
+		if got := d.felix(t, released, "get", "prices", "tea"); strings.TrimSpace(got) != "17" {
+			t.Errorf("felix get of the release: got %q, want 17", got)
 		}
 	})
 }
