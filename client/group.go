@@ -125,6 +125,9 @@ type GroupInfo struct {
 	DeferredReason string
 	// Suspects counts the unfinished records that may have crashed a consumer. See PendingRetry.Suspect.
 	Suspects uint64
+	// BlockedReason is the limit that keeps the group from receiving new records: "too_many_unacknowledged", "retry_bytes",
+	// "ordered_backlog" or "memory_full". It is empty if none does.
+	BlockedReason string
 }
 
 func (g *Group) ref(shard uint32) wire.GroupRef {
@@ -257,7 +260,7 @@ func (g *Group) Describe(ctx context.Context, shard uint32) (GroupInfo, error) {
 	info := GroupInfo{
 		Tail: r.Tail, Lag: r.Lag, InFlight: r.InFlight, Owed: r.Owed, DeadLetters: r.DeadLetters,
 		Lost: r.Lost, Waiting: r.Waiting, Held: r.Held, AddingShards: r.AddingShards, DeadLetterBytes: r.DeadLetterBytes,
-		DeferredReason: r.DeferredReason, Suspects: r.Suspects,
+		DeferredReason: r.DeferredReason, Suspects: r.Suspects, BlockedReason: r.BlockedReason,
 	}
 	if r.Policy != nil {
 		info.Settings = GroupSettings{Policy: groupPolicyOf(r.Policy), Ordered: r.Ordered}

@@ -12,7 +12,7 @@ import (
 )
 
 // A few views without subscriptions stay for a while, so that the next subscriber needs no scan. The view of a single
-// key does not, because one search fills it, and reads of keys' values would otherwise displace the views of tables.
+// key does not, because one search fills it, and older clients' value reads would otherwise displace the views of tables.
 const unusedViewLifetime, maxUnusedViews = time.Minute, 32
 
 // viewSet owns a shard's views and their goroutines.

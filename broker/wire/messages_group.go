@@ -399,7 +399,16 @@ type GroupInfo struct {
 	DeferredReason string `json:"deferred_reason,omitempty"`
 	// Suspects counts the unfinished records that may have crashed a consumer.
 	Suspects uint64 `json:"suspects,omitempty"`
+	// BlockedReason is the limit that keeps the group from reading the shard's unread records, or empty if none does.
+	BlockedReason string `json:"blocked_reason,omitempty"`
 }
+
+// The values of GroupInfo.BlockedReason, besides ReasonMemoryFull.
+const (
+	ReasonTooManyUnacknowledged = "too_many_unacknowledged" // consumers have not settled their claims
+	ReasonRetryBytes            = "retry_bytes"             // the records that wait for a retry fill their memory
+	ReasonOrderedBacklog        = "ordered_backlog"         // too many records of an ordered group wait for their key or a retry
+)
 
 // MessageType returns "group_info".
 func (*GroupInfo) MessageType() string { return "group_info" }

@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"errors"
 	"slices"
 	"time"
 
+	"felix.dev/felix/client"
 	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/testkit/keymodel"
 )
@@ -19,9 +21,13 @@ type valueRead struct {
 func (k *keyOrder) readValues() (stop func()) {
 	servers, rng, reader := slices.Clone(k.servers), k.fork(), k.newTasks()
 	var reads []valueRead
+	connected := make([]server, len(servers)) // a restart closes and replaces a server's clients
+	for i, s := range servers {
+		connected[i] = *s
+	}
 	reader.Go(func() {
 		for sleep.For(reader.ctx, time.Duration(rng.Int64N(int64(150*time.Millisecond)))) == nil {
-			via, lookUp, how := servers[rng.IntN(len(servers))], (*server).nativeValue, "Client.Value at "
+			via, lookUp, how := &connected[rng.IntN(len(connected))], (*server).nativeValue, "Client.Value at "
 			if rng.IntN(3) == 0 {
 				lookUp, how = (*server).httpValue, "GET /value at "
 			}
@@ -30,7 +36,8 @@ func (k *keyOrder) readValues() (stop func()) {
 			switch r.tableState = (tableState{values, int(k.shared.acked.Load()), time.Now()}); {
 			case err == nil:
 				reads = append(reads, r)
-			case reader.ctx.Err() == nil && !keymodel.IsTransient(err) && !k.shared.restoring.Load():
+			case reader.ctx.Err() != nil, keymodel.IsTransient(err), errors.Is(err, client.ErrClosed), k.shared.restoring.Load():
+			default:
 				k.t.Errorf("%s %s of key %s: got %v, want a value or a transient error", timestamp(), r.how, r.key, err)
 			}
 		}

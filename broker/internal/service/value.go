@@ -94,24 +94,13 @@ func (v *valueSearch) serve(ctx context.Context, c *Call, m *wire.ValueGet) (_ w
 }
 
 // searchShards returns the key's newest record in any shard.
-//
-// The shards are not searched at the same instant. Meanwhile the cleaner can remove a record in favor of one that another
-// shard's search has missed, or remove a tombstone whose older value has already been found. A compacted stream is therefore
-// searched again, until the result is at least as new as the previous one.
 func (v *valueSearch) searchShards(ctx context.Context, c *Call, key []byte) (*wire.ValueResult, error) {
 	// An added shard can have failed to open.
 	shards := slices.DeleteFunc(v.widest.ShardsOf(key), func(shard uint32) bool { return shard >= v.layout.Shards })
-	newest, err := v.searchOnce(ctx, c, shards, key)
-	for unsettled := len(shards) > 1 && v.stream.TombstoneLifetime > 0; unsettled && err == nil; {
-		previous := newest
-		if newest, err = v.searchOnce(ctx, c, shards, key); err == nil {
-			unsettled = v.compare(newest, previous) < 0
-		}
+	if len(shards) == 1 {
+		return v.searchShard(ctx, c, shards[0], key)
 	}
-	return newest, err
-}
-
-func (v *valueSearch) searchOnce(ctx context.Context, c *Call, shards []uint32, key []byte) (*wire.ValueResult, error) {
+	began := time.Now()
 	results := make(chan *wire.ValueResult, 1) // has the newest so far, so that only the running searches hold other records
 	results <- &wire.ValueResult{Shard: c.Index}
 	group, ctx := errgroup.WithContext(ctx)
@@ -125,8 +114,15 @@ func (v *valueSearch) searchOnce(ctx context.Context, c *Call, shards []uint32, 
 			return err
 		})
 	}
-	err := group.Wait()
-	return <-results, err
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	// A tombstone stays for one lifetime after its key's older values are gone. A slower search could find only such a value.
+	if lifetime := v.stream.TombstoneLifetime; lifetime > 0 && time.Since(began) >= lifetime {
+		return nil, retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, 0,
+			"searching the key's shards took longer than the stream's tombstone lifetime; retry, or raise that lifetime")
+	}
+	return <-results, nil
 }
 
 // compare orders results by their age, oldest first. A result without a record is the oldest.

@@ -29,13 +29,14 @@ type groupShard struct {
 	AddingShards   bool              `json:"adding_shards,omitempty"`
 	DeferredReason string            `json:"deferred_reason,omitempty"`
 	Suspects       uint64            `json:"suspects,omitempty"`
+	BlockedReason  string            `json:"blocked_reason,omitempty"`
 }
 
 func newGroupShard(shard uint32, i client.GroupInfo) groupShard {
 	row := groupShard{
 		Shard: shard, Committed: i.Committed, Tail: i.Tail, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters,
 		Lost: i.Lost, Ordered: i.Settings.Ordered, Waiting: i.Waiting, Held: i.Held, AddingShards: i.AddingShards,
-		DeferredReason: i.DeferredReason, Suspects: i.Suspects,
+		DeferredReason: i.DeferredReason, Suspects: i.Suspects, BlockedReason: i.BlockedReason,
 	}
 	if !i.Exists { // the group will start at the shard's oldest record
 		row.Committed = i.Tail - min(i.Lag, i.Tail)
@@ -56,6 +57,8 @@ func groupShardNote(i client.GroupInfo, first client.GroupSettings) string {
 		return "not polled yet"
 	case i.DeferredReason != "":
 		return "cannot store dead letters (" + usertext.Escape(i.DeferredReason) + "), so their records are retried; " + deferralRemedy(i.DeferredReason)
+	case i.BlockedReason != "":
+		return "receives no new records, because " + explainBlock(i.BlockedReason)
 	case i.Settings.Policy != (client.GroupPolicy{}) && i.Settings != first:
 		return "has other settings (" + formatGroupSettings(i.Settings) + ") until it is polled, or you repeat 'felix group update'"
 	case i.AddingShards:
@@ -68,6 +71,20 @@ func groupShardNote(i client.GroupInfo, first client.GroupSettings) string {
 		return term.Plural(i.Waiting, "record") + " behind an earlier one of the same key, which is running or listed by 'felix group retries'"
 	}
 	return ""
+}
+
+func explainBlock(reason string) string {
+	switch reason {
+	case wire.ReasonTooManyUnacknowledged:
+		return "too many are unacknowledged; check that workers are running and acknowledge their records"
+	case wire.ReasonRetryBytes:
+		return "the waiting retries fill their memory; fix the failures that 'felix group retries' lists"
+	case wire.ReasonOrderedBacklog:
+		return "too many wait for their key or a retry; add workers, or fix the failures that 'felix group retries' lists"
+	case wire.ReasonMemoryFull:
+		return "the broker has no memory for them; " + deferralRemedy(reason)
+	}
+	return "of the limit " + usertext.Escape(reason)
 }
 
 func deferralRemedy(reason string) string {

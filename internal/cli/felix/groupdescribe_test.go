@@ -18,6 +18,19 @@ func TestDescribeFlagsAShardThatMissedAnUpdate(t *testing.T) {
 	}
 }
 
+func TestDescribeExplainsABlockedGroup(t *testing.T) {
+	for reason, want := range map[string]string{
+		"too_many_unacknowledged": "acknowledge their records", "retry_bytes": "felix group retries", "ordered_backlog": "add workers",
+		"memory_full": "memory limit", "later\x1b": `later\x1b`,
+	} {
+		info := client.GroupInfo{Exists: true, Waiting: 3, BlockedReason: reason}
+		wantContains(t, groupShardNote(info, client.GroupSettings{}), "receives no new records", want)
+		if got := newGroupShard(0, info).BlockedReason; got != reason {
+			t.Errorf("blocked_reason in JSON: got %q, want %q", got, reason)
+		}
+	}
+}
+
 func TestDescribeAndRetriesNameSuspects(t *testing.T) {
 	info, retry := client.GroupInfo{Exists: true, Waiting: 3, Suspects: 2}, client.PendingRetry{Suspect: true}
 	wantContains(t, groupShardNote(info, client.GroupSettings{}), "2 suspects", "felix group retries")

@@ -1,4 +1,3 @@
-// Package readcache holds what a broker's logs have decoded for reads by key, within one limit in bytes.
 package readcache
 
 import (

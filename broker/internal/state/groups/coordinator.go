@@ -34,11 +34,12 @@ type Coordinator struct {
 	refreshesEnd time.Time
 	start        stopwatchStart // set by the first request
 	// deferrals has queue.deferral for the groups that have no queue.
-	deferrals map[deferralKey]deferral
+	deferrals map[groupKey]deferral
+	delays    delayMemo
 }
 
-// deferralKey identifies a group without keeping a closed shard in memory.
-type deferralKey struct {
+// groupKey identifies a group without keeping a closed shard in memory.
+type groupKey struct {
 	shard weak.Pointer[stream.Shard]
 	name  string
 }
@@ -64,6 +65,7 @@ type queue struct {
 	refs      int           // number of requests using the queue; guarded by Coordinator.mu
 	batchSlot chan struct{} // semaphore of capacity 1, held while a batch is committed
 	deferral  deferral      // guarded by batchSlot
+	delays    delayCounts
 	waiting   waitingPolls
 
 	mu      sync.Mutex
@@ -96,10 +98,10 @@ func (c *Coordinator) acquireQueue(shard *stream.Shard, name string) *queue {
 			c.queues = make(map[queueKey]*queue)
 			c.start = stopwatchStart{id: rand.Uint64() | 1, at: time.Now()} //nolint:gosec // the ID need only be unique
 		}
-		q = &queue{queueKey: key, start: c.start, batchSlot: make(chan struct{}, 1)}
+		q = &queue{queueKey: key, start: c.start, batchSlot: make(chan struct{}, 1), delays: delayCounts{&c.delays, shard, name}}
 		q.waiting.wakeUps = make(chan struct{}, 1)
 		if len(c.deferrals) > 0 {
-			idle := deferralKey{weak.Make(shard), name}
+			idle := groupKey{weak.Make(shard), name}
 			q.deferral = c.deferrals[idle]
 			delete(c.deferrals, idle)
 		}
@@ -119,9 +121,9 @@ func (c *Coordinator) releaseQueue(q *queue) {
 		q.waiting.stop()
 		if q.deferral.reason != "" {
 			if c.deferrals == nil || len(c.deferrals) == maxDeferrals {
-				c.deferrals = make(map[deferralKey]deferral)
+				c.deferrals = make(map[groupKey]deferral)
 			}
-			c.deferrals[deferralKey{weak.Make(q.shard), q.name}] = q.deferral
+			c.deferrals[groupKey{weak.Make(q.shard), q.name}] = q.deferral
 		}
 	}
 }
@@ -177,7 +179,7 @@ func (q *queue) commit(ctx context.Context, site *Site, batch []*operation) {
 		g.reset()
 		groupPool.Put(g)
 	}()
-	c := commit{site: site, start: q.start, name: q.name, batch: batch, group: g, deferral: q.deferral}
+	c := commit{site: site, start: q.start, name: q.name, batch: batch, group: g, deferral: q.deferral, delays: &q.delays}
 	err := c.run(ctx)
 	if e, ok := errors.AsType[*stream.Error](err); ok && e.Reason == stream.ReasonMemoryFull {
 		c.noMemory = e // commit the rest of the batch without its dead letters
@@ -217,6 +219,7 @@ type commit struct {
 	group    *group
 	noMemory *stream.Error
 	deferral deferral
+	delays   *delayCounts
 
 	outcome
 }
@@ -242,7 +245,7 @@ func (c *commit) run(ctx context.Context) error {
 
 func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time) (*shardstate.Command, error) {
 	g, at, enabled := c.group, c.site.view(ctx, view, now), c.site.Gate.Enabled(capability.GroupPolicies)
-	at.stopwatch, at.noMemory = c.start.read(), c.noMemory
+	at.stopwatch, at.noMemory, at.delays = c.start.read(), c.noMemory, c.delays
 	c.outcome = outcome{}
 	at.deferral, at.lowMemory = c.deferral, !c.site.Shard.StateMemory().CanGrow(lowMemoryBytes)
 	if err := g.load(view.State, c.name, at, enabled); err != nil {

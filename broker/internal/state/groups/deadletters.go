@@ -169,7 +169,7 @@ func (g *group) deadLetter(offset uint64, reason string) error {
 func (g *group) resolve(action wire.GroupResolveAction, offsets []uint64) (int, error) {
 	offsets = slices.Compact(slices.Sorted(slices.Values(offsets)))
 	if action == wire.GroupResolveRedrive && g.legacy && g.open+len(offsets) > maxOpen { // format version 1 cannot hold more
-		return 0, limitError("too_many_unacknowledged", "the group would have more than %d unacknowledged records; consume some first", maxOpen)
+		return 0, limitError(wire.ReasonTooManyUnacknowledged, "the group would have more than %d unacknowledged records; consume some first", maxOpen)
 	}
 	if action == wire.GroupResolveRedrive && g.historyLags() { // an unknown shard may be running the records' keys
 		return 0, notReadyError("an ordered group cannot redrive while shards are added")

@@ -38,11 +38,14 @@ type group struct {
 
 	pages         []page // ordered by offset
 	recentPage    int
-	open, blocked int // number of open records, and of those that are waiting or parked
+	open, blocked int   // number of open records, and of those that are waiting or parked
+	pageBytes     int64 // the memory of the stored pages
 	keys          keyIndex
 	dead          deadLetterStore
 	// replaced is set if the stored pages and dead letters are obsolete, after a deletion or a migration.
 	replaced bool
+	// delaysCounted is set once page.delayed is valid.
+	delaysCounted bool
 	// storedLost is lost as it was stored.
 	storedLost uint64
 	// pollSize is the last poll's limit on records. reclaimed is set once a poll has reserved records for its consumer.
@@ -80,6 +83,8 @@ type shardView struct {
 	shared bool
 	// lowMemory is set while the stream has used up its share of the memory for state.
 	lowMemory bool
+	// delays remembers how many delayed records the stored pages have. It may be nil.
+	delays *delayCounts
 	// noMemory, if set, is the error for storing another dead letter.
 	noMemory *stream.Error
 	// deferral is the last failure to create a dead letter. It is not stored, because the cause can be a lack of memory.
@@ -290,23 +295,7 @@ func (g *group) describe() *wire.GroupInfo {
 		info.Policy, info.Ordered, info.Lost = new(g.effectivePolicy()), g.ordered, g.lost
 		info.Waiting, info.Held, info.DeadLetterBytes = uint64(g.blocked), g.draining || g.hasParked() || g.historyLags(), g.copyBytes
 		info.AddingShards, info.DeferredReason = g.historyLags(), g.openDeferral().reason
+		info.BlockedReason = g.blockedReason()
 	}
 	return info
-}
-
-// room returns the number of new records that the group may read.
-func (g *group) room() int {
-	if g.draining || g.historyLags() {
-		return 0
-	}
-	return min(maxOpen-(g.open-g.blocked), maxOrderedOpen-g.open)
-}
-
-// affordable is like room, but also applies lowMemoryOpen. A group with parked records is exempt, because the shards that
-// they wait for may in turn wait for this shard to read further.
-func (g *group) affordable() int {
-	if g.at.lowMemory && !g.hasParked() {
-		return min(g.room(), lowMemoryOpen-g.open)
-	}
-	return g.room()
 }

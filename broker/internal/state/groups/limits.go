@@ -14,9 +14,10 @@ const (
 	maxGroups        = 256 // groups per shard; creating more fails; must be the same on all replicas
 	maxNameBytes     = 255
 	maxConsumerBytes = 128
-	// Per group: at maxOpen unacknowledged records, polls deliver no new ones. An ordered group also stops reading at
-	// maxOrderedOpen records, including those that wait for their key. Beyond maxReclaims, the oldest entry of
-	// group.reclaims is dropped.
+	// Per group: at maxOpen unacknowledged records, polls deliver no new ones. Records that wait for a retry count only
+	// once the pages use maxPageBytes. An ordered group also stops reading at maxOrderedOpen records, including all that
+	// wait. Beyond maxReclaims, the oldest entry of group.reclaims is dropped.
+	maxPageBytes   = 8 << 20
 	maxOpen        = 10_000
 	maxOrderedOpen = 100_000
 	maxReclaims    = 256
@@ -25,7 +26,8 @@ const (
 	lowMemoryBytes = 64 << 10
 	// maxControlSpans limits group.controls. Further control records count as lost if they are removed unread.
 	maxControlSpans = 256
-	// maxFrontierHeads limits the keys that a shard lists for another. It exceeds maxOpen, so failing keys cannot fill it.
+	// maxFrontierHeads limits the keys that a shard lists for another. If failing keys fill it, the records that other shards
+	// have parked wait for some of them.
 	maxFrontierHeads = 16_384
 	// maxFrontierReadBytes limits the unread records that a shard reads for that list.
 	maxFrontierReadBytes = 256 << 10

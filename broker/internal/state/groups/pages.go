@@ -31,6 +31,8 @@ type page struct {
 	hasFinished bool
 	entries     []entry // ordered by offset; valid if decoded is set
 	atLoad      summary // valid unless decoded is set
+	version     uint64  // of stored
+	delayed     int     // see group.countStoredDelays
 }
 
 func (p *page) summary() summary {

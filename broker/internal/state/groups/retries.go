@@ -13,9 +13,10 @@ const (
 	maxRetryPage = 100
 )
 
-// storeLastError keeps the reason of a failure for readRetries, unless the broker has no memory for it.
+// storeLastError keeps the reason of a failure for readRetries, unless the broker has no memory for it. A group has at most
+// maxOpen last errors, because one with more unacknowledged records only replaces them.
 func (g *group) storeLastError(offset uint64, reason string) {
-	if g.at.noMemory != nil {
+	if g.at.noMemory != nil || g.open-g.blocked > maxOpen && g.dead.lastError(offset) == "" {
 		reason = ""
 	}
 	g.dead.putLastError(offset, strings.ToValidUTF8(reason[:min(len(reason), maxLastError)], ""))

@@ -83,7 +83,8 @@ func (g *group) loadPages(state *shardstate.State, name string) error {
 		if d.Failed || len(key) != len(name)+groupformat.SubkeyLen || groupformat.OffsetOfKey(key)%pageSpan != 0 {
 			return errCorrupt
 		}
-		g.appendPage(page{first: groupformat.OffsetOfKey(key), stored: stored.Value, atLoad: s})
+		g.appendPage(page{first: groupformat.OffsetOfKey(key), stored: stored.Value, version: stored.Version, atLoad: s})
+		g.pageBytes += shardstate.EntryMemory(len(key), len(stored.Value))
 		g.open, g.blocked = g.open+s.open, g.blocked+s.waiting+s.parked
 	}
 	return nil
