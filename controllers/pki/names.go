@@ -3,13 +3,15 @@ package pki
 import (
 	"net"
 	"slices"
+
+	"felix.dev/felix/internal/rules/mirrorrole"
 )
 
 // The identities in the peer, operator and mirror certificates. Brokers require exactly these values.
 const (
 	peerName    = "felix-peer"
 	operatorURI = "felix://operator"
-	mirrorURI   = "felix://mirror"
+	mirrorURI   = mirrorrole.CertificateURI
 )
 
 // Leaves returns the certificates that a FelixBroker needs. The client-facing certificate is included only if server is

@@ -10,12 +10,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/rules/mirrorrole"
 	"felix.dev/felix/internal/text/flagparse"
 	"felix.dev/felix/internal/text/parse"
 )
 
 // MirrorSubject is the subject of mirrors' certificates. It has no tenant.
-const MirrorSubject = "felix://mirror"
+const MirrorSubject = mirrorrole.CertificateURI
 
 // Descriptions of the commands that change a revocation list.
 const (

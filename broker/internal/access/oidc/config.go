@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/netip"
 	"net/url"
 	"slices"
+
+	"felix.dev/felix/internal/transport/network"
 )
 
 // Issuer is an OpenID Connect issuer that one tenant trusts.
@@ -113,11 +114,9 @@ func (c *Issuer) checkConflict(earlier []Issuer) error {
 
 // checkURL requires HTTPS, except on loopback.
 func checkURL(field, text string) error {
-	if u, err := url.Parse(text); err == nil && u.Hostname() != "" {
-		ip, _ := netip.ParseAddr(u.Hostname()) // a name yields the zero address, which is not loopback
-		if u.Scheme == "https" || u.Scheme == "http" && (ip.IsLoopback() || u.Hostname() == "localhost") {
-			return nil
-		}
+	u, err := url.Parse(text)
+	if err == nil && u.Hostname() != "" && (u.Scheme == "https" || u.Scheme == "http" && network.IsLoopback(u.Hostname())) {
+		return nil
 	}
 	return fmt.Errorf("%s %q must be an HTTPS URL, such as https://login.example.com", field, text)
 }
