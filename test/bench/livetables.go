@@ -8,6 +8,7 @@ import (
 // These cases measure subscriptions to the latest record of each key of a compacted stream, and JetStream's key-value watch.
 var _ = addCases(func(s settings, p *plan) {
 	s.tableLoadCases(p)
+	s.valueCases(p)
 	s.tableStalenessCases(p)
 	s.tableMemoryCases(p)
 })
@@ -41,6 +42,19 @@ func (s settings) tableLoadCases(p *plan) {
 		p.addThresholdCell(name, label+"total CPU relative to NATS", "", result(r.name+".total.cpu_ratio"), atMost, 0.5)
 		p.addThresholdCell(name, label+"shared scans", "", result(r.name+".felix_view_fills_total"), atMost, 1)
 		p.addReportCell(name, label+"private scans", "", result(r.name+".felix_view_misses_total"), nil)
+	}
+}
+
+func (s settings) valueCases(p *plan) {
+	const name, users = "live tables: values", 1000
+	keys := max(s.updates/users, 1) * users
+	result := s.addTableGroup(p, name, "values", "--keys", strconv.Itoa(keys), "--reads", strconv.Itoa(max(keys/20, 1)),
+		"--tables", strconv.Itoa(s.manySubscribers), "--size", "100", "--warmup", (30 * s.duration).String())
+	for _, r := range []struct{ label, name string }{{"NATS", "nats"}, tableReaders[0], tableReaders[1]} {
+		for _, phase := range []string{"hot", "any", "table"} {
+			label := fmt.Sprintf("%d keys, %s: CPU for each value, %s", keys, r.label, phase)
+			p.addReportCell(name, label, "µs", result(r.name+"."+phase+".broker_cpu_us_per_value"), nil)
+		}
 	}
 }
 

@@ -8,6 +8,8 @@
 //	peers sse --fanout 1000 [--felix bin/felix]        # Server-Sent Events from centrifuge or Felix
 //	peers keyed --server centrifuge                    # one key, subject or channel for each connection
 //	peers table-load --readers felix-tcp,nats          # clients that load the current value of every key
+//	peers values --size 100 --warmup 30s               # single values and users' tables among a million keys
+//	peers jobs --workers 1000 --warmup 2s              # one job at a time for many waiting workers
 //	peers table-staleness --duration 5m                # the age of the values that slow readers have
 //	peers kafka --warmup 1m [--felix bin/felix]        # franz-go against Apache Kafka or Felix
 //	peers kafka-replicated --warmup 2m --fsync         # the same with three brokers and compression
