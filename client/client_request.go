@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -181,6 +182,15 @@ func (rs *requestRoutes) forget(t *wire.Target) {
 	defer rs.mu.Unlock()
 	o := rs.byName[objectOf(t)]
 	delete(o.byShard, t.ShardOf(o.Count, o.Routing))
+}
+
+// callerRetries reports whether a retryable error is returned without a retry. A forwarding broker passes on the reason of a
+// slow search, because another attempt would outlast its client's timeout.
+func (r *shardRequest) callerRetries(err error) bool {
+	if e, ok := errors.AsType[*Error](err); ok && e.Reason == wire.ReasonIndexing {
+		return r.frame.Origin != nil
+	}
+	return codeOf(err) == wire.CodeOverloaded && r.callerRetriesOverload()
 }
 
 // callerRetriesOverload reports whether an overloaded response is returned without a retry. A forwarding broker would

@@ -132,7 +132,7 @@ func (c *Client) requestInTurn(ctx context.Context, request wire.ShardRequest, o
 		if ctx.Err() == nil && (shouldFailOver(err) || errors.Is(err, ErrOutcomeUnknown) || isA[*ConnectError](err)) {
 			r.failOver(err)
 		}
-		if ctx.Err() != nil || !resendable(err) || codeOf(err) == wire.CodeOverloaded && r.callerRetriesOverload() {
+		if ctx.Err() != nil || !resendable(err) || r.callerRetries(err) {
 			return nil, err
 		}
 		pause, left := max(sleep.Jitter(delays.NextBackOff()), retryAfterOf(err)), time.Until(r.deadline)

@@ -14,7 +14,8 @@ import (
 // false if the key has no record, or if the newest is a tombstone. It needs permission to subscribe to that key only.
 // A broker before release 0.5.0 causes an *UnsupportedError. To follow the changes of keys, use OpenTable.
 //
-// Each wait is limited by Config.RequestTimeout. A standby whose first copy is incomplete causes a retryable *Error.
+// It fails with a retryable *Error after about Config.RequestTimeout if a shard is unavailable, is still building its key
+// index, or is on a standby whose first copy is incomplete.
 func (c *Client) Value(ctx context.Context, s Stream, key []byte) (e ShardEvent, found bool, err error) {
 	if err := cmp.Or(s.validate(), checkSelection(Keys(string(key)), 1)); err != nil {
 		return ShardEvent{}, false, err

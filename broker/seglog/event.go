@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"slices"
 	"sort"
+	"sync/atomic"
 
 	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/internal/base/readcache"
@@ -19,11 +20,15 @@ import (
 const (
 	// smallRecordBytes is the size of a record that costs less to read again than to cache.
 	smallRecordBytes = 2 << 10
+	// The process decodes at most maxLargeDecodes records above largeRecordBytes at once, because that memory is not charged.
+	largeRecordBytes, maxLargeDecodes = 1 << 20, 2
 	// eventsPerBookmark limits the events that EventAt decodes in order to reach one.
 	eventsPerBookmark = 16
 	// Estimates of the memory of an indexEntry, a decodedRun and a bookmark.
 	spanEntryBytes, decodedRunBytes, bookmarkBytes = 16, 96, 256
 )
+
+var largeDecodes atomic.Int32
 
 // Event is one event with metadata. Its memory is shared, and must not be modified.
 type Event struct {
@@ -139,9 +144,23 @@ type bookmark struct {
 	payloads   []byte
 }
 
-// decodeRecord reads the record at start. It returns nil if that is unreadable, or too large for the cache.
+// decodeRecord reads the record at start. It returns nil if that is unreadable or too large.
 func (l *Log) decodeRecord(s *segment, f vfs.File, start indexEntry, size int) *decodedBatch {
-	if !l.cfg.ReadCache.Fits(size) {
+	isLarge := false
+	defer func() {
+		if isLarge {
+			largeDecodes.Add(-1)
+		}
+	}()
+	mayAllocate := func(size int) bool {
+		if size > largeRecordBytes && !isLarge {
+			if isLarge = true; largeDecodes.Add(1) > maxLargeDecodes {
+				return false
+			}
+		}
+		return l.cfg.ReadCache.Fits(size)
+	}
+	if !mayAllocate(size) {
 		return nil
 	}
 	raw := make([]byte, size)
@@ -155,7 +174,7 @@ func (l *Log) decodeRecord(s *segment, f vfs.File, start indexEntry, size int) *
 	if isEncoded {
 		size = h.frameBytes(r.Frame)
 	}
-	if crc32.Checksum(r.Frame, castagnoli) != h.bodyCRC || !l.cfg.ReadCache.Fits(size) {
+	if crc32.Checksum(r.Frame, castagnoli) != h.bodyCRC || !mayAllocate(size) {
 		return nil
 	}
 	batch := &decodedBatch{micros: h.time}

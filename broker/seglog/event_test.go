@@ -90,7 +90,7 @@ func TestCompactedLogKeepsItsKeyIndexReady(t *testing.T) {
 		l.SetRetention(Retention{Compacted: true})
 		synctest.Wait()
 		allow = true
-		time.Sleep(keyIndexRetry)
+		time.Sleep(2 * keyIndexRetry)
 		want("after compaction was enabled while memory was short", 7, 507)
 
 		allow = false
@@ -98,7 +98,7 @@ func TestCompactedLogKeepsItsKeyIndexReady(t *testing.T) {
 		want("while the index cannot be renewed", 7, 507)
 		before := l.keys.bytes()
 		allow = true
-		time.Sleep(keyIndexRetry)
+		time.Sleep(2 * keyIndexRetry)
 		want("after the renewal", 507)
 		ls, err := listDir(d.fs, diskDir)
 		testkit.Must(t, err)

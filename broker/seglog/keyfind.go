@@ -79,7 +79,7 @@ func (l *Log) FindKeys(q *KeyQuery, from, to uint64, backward bool) KeyRange {
 	if backward {
 		at = to - 1
 	}
-	runs := l.keys.longestListFor(at)
+	runs := l.keys.runsToSearch(at)
 	i := sort.Search(len(runs), func(i int) bool { return runs[i].to > at })
 	if i == len(runs) {
 		return l.findRecentKeys(q, hashes, out, max(endOfRuns(runs), l.firstStored()), backward)
@@ -111,7 +111,7 @@ func (l *Log) findRecentKeys(q *KeyQuery, hashes []uint64, out KeyRange, indexEn
 	if l.keyIndexIsBehind() {
 		l.wakeKeyIndexer()
 	}
-	if indexEnd >= out.To { // retention has overtaken the query
+	if indexEnd >= out.To || !backward && indexEnd > out.From { // retention has overtaken the query
 		return out
 	}
 	out.From = max(out.From, indexEnd)

@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/base/background"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 const (
@@ -64,8 +65,8 @@ func endOfRuns(runs []*keyRun) uint64 {
 	return runs[len(runs)-1].to
 }
 
-// longestListFor returns the current runs, unless they end before an offset and the former ones reach further.
-func (k *keyIndex) longestListFor(offset uint64) []*keyRun {
+// runsToSearch returns the current runs, unless they end before an offset and the former ones reach further.
+func (k *keyIndex) runsToSearch(offset uint64) []*keyRun {
 	runs, former := k.list(), loadRuns(&k.former)
 	if end := endOfRuns(runs); end <= offset && end < endOfRuns(former) {
 		return former
@@ -120,9 +121,10 @@ func (l *Log) readyKeyIndex() {
 }
 
 // retryKeyIndex makes a log that keeps its index ready try again later. For other logs, the next query does that.
+// The delay varies, because only maxKeyIndexers of the logs that try at once succeed.
 func (l *Log) retryKeyIndex() {
 	if l.keepsKeyIndexReady() && !l.keys.retries.Swap(true) {
-		time.AfterFunc(keyIndexRetry, func() {
+		time.AfterFunc(keyIndexRetry+sleep.Jitter(keyIndexRetry), func() {
 			l.keys.retries.Store(false)
 			l.wakeKeyIndexer()
 		})

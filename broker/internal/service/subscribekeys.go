@@ -172,14 +172,20 @@ func offsetOfLast(ctx context.Context, shard *stream.Shard, keys wire.KeyFilter,
 	defer cancel()
 	offset, err := shard.OffsetOfLast(ctx, keys, n, mark)
 	if err != nil && errors.Is(context.Cause(ctx), errLastSearch) {
-		if shard.IndexServes(keys) {
-			return 0, indexingError()
-		}
-		e := KeyFilterError(errLastSearch)
-		e.Code = wire.CodeLimitExceeded
-		return 0, e
+		return 0, searchTimeoutError(shard.IndexServes(keys))
 	}
 	return offset, err
+}
+
+// searchTimeoutError ends a search that has taken lastSearchTimeout. It is retryable if the key index will make it fast.
+func searchTimeoutError(indexable bool) *stream.Error {
+	if indexable {
+		return retryAfter(wire.CodeShardUnavailable, wire.ReasonIndexing, time.Second,
+			"the search by key timed out while the broker builds the shard's key index; retry, and check the broker's free disk space and memory if this persists")
+	}
+	e := KeyFilterError(errLastSearch)
+	e.Code = wire.CodeLimitExceeded
+	return e
 }
 
 // filterBytes returns the memory that a subscription's filter adds to subscriptionBytes.

@@ -16,39 +16,47 @@ import (
 )
 
 const (
-	// valueBytes is reserved for a request in flight. Few have a record at once, because a batch is served in order.
-	valueBytes = 64 << 10
+	// valueBytes is reserved for a request in flight. A larger response is charged when it is sent.
+	valueBytes = 256 << 10
 	// maxValueLookups limits the shards that one request searches at once.
 	maxValueLookups = 8
 )
 
-var _ = handle(TypedHandler[*wire.ValueGet]{Action: auth.StreamRead, responseBytes: valueBytes, confirmsMissing: true, ServeAll: serveValues})
+var _ = handle(TypedHandler[*wire.ValueGet]{Action: auth.StreamRead, responseBytes: valueBytes, confirmsMissing: true, Serve: valueGet})
 
-// serveValues serves reads that have arrived together at one shard. They share one confirmation of the stream's layout.
-func serveValues(ctx context.Context, calls []*Call, finish FinishFunc) {
-	first := calls[0]
-	refreshEnd(ctx, first.Shard)
-	search := &valueSearch{stream: first.Stream, layout: first.Stream.Layout()}
-	search.widest = search.layout
-	var err error
-	if slices.ContainsFunc(calls, func(c *Call) bool { return As[*wire.ValueGet](c.request).Shard == nil }) {
-		err = search.confirmLayout(ctx, first.svc)
-	}
-	for _, c := range calls {
-		if err != nil {
-			finish(c, nil, err)
-			continue
+func valueGet(ctx context.Context, c *Call, m *wire.ValueGet) (_ wire.Message, err error) {
+	v := &valueSearch{stream: c.Stream, layout: c.Stream.Layout()}
+	if v.selecting = v.layout; m.Shard == nil {
+		if err := v.confirmLayout(ctx, c.svc); err != nil {
+			return nil, err
 		}
-		result, err := search.serve(ctx, c, As[*wire.ValueGet](c.request))
-		finish(c, result, err)
 	}
+	if e := c.svc.requireFirstCopy(v.stream); e != nil {
+		return nil, e
+	}
+	var result *wire.ValueResult
+	onlyOwnShard := !v.selecting.KeysSpanShards() && len(v.stream.Places()) == len(c.Stream.Places())
+	if m.Shard != nil || onlyOwnShard {
+		result, err = v.lastOfKey(ctx, c.Shard, c.Index, m.Key)
+	} else {
+		result, err = v.searchShards(ctx, c, m.Key)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case m.Shard == nil && v.layout.Outdated(c.Shard.SealedEpoch()): // an addition seals every shard before a key moves
+		return nil, &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonMoving, Message: "shards are being added to the stream"}
+	}
+	result.RequestID = m.RequestID
+	return result, nil
 }
 
-// valueSearch finds the newest records of keys in one stream. docs/internals/key-order.md explains why they are current.
+// valueSearch finds the newest record of a key. docs/internals/key-order.md explains why the result is current.
 type valueSearch struct {
 	stream *stream.Stream
 	layout shardplan.Layout // ranks the records
-	widest shardplan.Layout // selects the shards; it allows all of them if the layout could not be confirmed
+	// selecting selects the shards to search. It differs from layout, and allows every shard, if that could not be confirmed.
+	selecting shardplan.Layout
 }
 
 // confirmLayout catches up with the catalog, because a publisher may have begun to put keys in other shards.
@@ -66,37 +74,17 @@ func (v *valueSearch) confirmLayout(ctx context.Context, s *Service) error {
 	if current.Incarnation != v.stream.Incarnation {
 		return stream.ErrNotLeader
 	}
-	v.stream, v.layout, v.widest = current, current.Layout(), current.Layout()
+	v.stream, v.layout, v.selecting = current, current.Layout(), current.Layout()
 	if missing := facts &^ v.layout.Placement(); missing != 0 {
-		v.widest = v.layout.WithPlacement(missing, nil)
+		v.selecting = v.layout.WithPlacement(missing, nil)
 	}
 	return nil
-}
-
-func (v *valueSearch) serve(ctx context.Context, c *Call, m *wire.ValueGet) (_ wire.Message, err error) {
-	if e := c.svc.requireFirstCopy(v.stream); e != nil {
-		return nil, e
-	}
-	var result *wire.ValueResult
-	if m.Shard != nil || !v.widest.KeysSpanShards() && len(v.stream.Places()) == len(c.Stream.Places()) {
-		result, err = v.lastOfKey(ctx, c.Shard, c.Index, m.Key)
-	} else {
-		result, err = v.searchShards(ctx, c, m.Key)
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case m.Shard == nil && v.layout.Outdated(c.Shard.SealedEpoch()): // an addition seals every shard before a key moves
-		return nil, retryAfter(wire.CodeShardUnavailable, stream.ReasonMoving, 0, "shards are being added to the stream")
-	}
-	result.RequestID = m.RequestID
-	return result, nil
 }
 
 // searchShards returns the key's newest record in any shard.
 func (v *valueSearch) searchShards(ctx context.Context, c *Call, key []byte) (*wire.ValueResult, error) {
 	// An added shard can have failed to open.
-	shards := slices.DeleteFunc(v.widest.ShardsOf(key), func(shard uint32) bool { return shard >= v.layout.Shards })
+	shards := slices.DeleteFunc(v.selecting.ShardsOf(key), func(shard uint32) bool { return shard >= v.layout.Shards })
 	if len(shards) == 1 {
 		return v.searchShard(ctx, c, shards[0], key)
 	}
@@ -145,7 +133,6 @@ func (v *valueSearch) compare(a, b *wire.ValueResult) int {
 func (v *valueSearch) searchShard(ctx context.Context, c *Call, index uint32, key []byte) (*wire.ValueResult, error) {
 	shard, leader := v.stream.Places()[index].Here()
 	if shard != nil {
-		refreshEnd(ctx, shard)
 		return v.lastOfKey(ctx, shard, index, key)
 	}
 	if leader.Lost || leader.Addr == "" || c.svc.Forward == nil {
@@ -165,10 +152,13 @@ func (v *valueSearch) lastOfKey(ctx context.Context, shard *stream.Shard, index 
 		return nil, retryAfter(wire.CodeShardUnavailable, wire.ReasonShardsMismatch, time.Second,
 			"the standby has not copied the records that precede the added shards yet; check that its mirror is running")
 	}
+	refreshEnd(ctx, shard)
+	ctx, cancel := context.WithTimeoutCause(ctx, lastSearchTimeout, errLastSearch)
+	defer cancel()
 	r, found, err := shard.LastOfKey(ctx, key)
 	switch {
-	case errors.Is(err, context.DeadlineExceeded) && shard.CanIndexKeys():
-		return nil, indexingError()
+	case err != nil && errors.Is(context.Cause(ctx), errLastSearch):
+		return nil, searchTimeoutError(shard.CanIndexKeys())
 	case err != nil:
 		return nil, err
 	case !shard.Leads():
@@ -180,10 +170,4 @@ func (v *valueSearch) lastOfKey(ctx context.Context, shard *stream.Shard, index 
 		Offset: r.Offset, Payload: r.Payload, Publisher: string(r.Publisher), TimestampMicros: uint64(r.TimeMicros),
 		Keyed: true, Key: r.Key, Headers: r.Headers, RecordFields: r.Fields(),
 	}}, nil
-}
-
-// indexingError ends a search by key that will be fast once the shard has its key index.
-func indexingError() *stream.Error {
-	return retryAfter(wire.CodeShardUnavailable, wire.ReasonIndexing, time.Second,
-		"the search for the key timed out while the broker builds the shard's key index; retry, and check the broker's free disk space and memory if this persists")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -75,17 +76,36 @@ func TestValuesAndTablesReadOnlyWhatTheyNeed(t *testing.T) {
 	})
 }
 
-func TestSlowSearchByKeyIsRetryable(t *testing.T) {
+func TestScansForValuesRunConcurrently(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newHTTPSite(t)
 		s.storeInterleavedKeys(false)
-		s.core.Disk().SetReadLatency(time.Second)
+		s.core.Disk().SetReadLatency(20 * time.Millisecond)
 		s.core.Disk().Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: faultfs.HasSuffix(".keys.tmp"), Times: -1})
 		c := s.core.Client()
+		var reads sync.WaitGroup
+		for n := range 16 {
+			reads.Go(func() {
+				if _, found, err := c.Value(t.Context(), brokertest.StreamOf("s"), userKey(n)); err != nil || !found {
+					t.Errorf("value of %s: got found %t and error %v, want the value", userKey(n), found, err)
+				}
+			})
+		}
+		reads.Wait()
+	})
+}
+
+func TestSlowSearchByKeyIsRetryable(t *testing.T) {
+	testkit.Long(t)
+	eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+		s.storeInterleavedKeys(false)
+		s.core.Disk().SetReadLatency(200 * time.Millisecond)
+		s.core.Disk().Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: faultfs.HasSuffix(".keys.tmp"), Times: -1})
+		c := s.at.Client()
 		_, _, valueErr := c.Value(t.Context(), brokertest.StreamOf("s"), userKey(0))
-		_, subscribeErr := c.Subscribe(t.Context(), brokertest.StreamOf("s"), client.SubscribeConfig{
+		_, subscribeErr := s.core.Client().Subscribe(t.Context(), brokertest.StreamOf("s"), client.SubscribeConfig{
 			Start: client.Last(1), Keys: client.Keys(string(userKey(0))), NoReconnect: true,
 		})
 		for what, err := range map[string]error{"value": valueErr, "subscription": subscribeErr} {

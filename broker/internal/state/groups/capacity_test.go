@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/format/shardstate"
 )
 
-// failAll polls until the group has no new records, and delays each record for about an hour. It returns their number.
+// failAll polls until the group has no new records, and digests each record for about an hour. It returns their number.
 func (f *fixture) failAll() (failed int) {
 	for records := f.poll(maxPackedRecords); len(records) > 0; records = f.poll(maxPackedRecords) {
 		settle := &wire.GroupSettle{}
@@ -41,7 +41,7 @@ func TestWaitingRetriesDoNotBlockNewRecords(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		f := newGroup(t, retries, wire.GroupPolicy{}, ordered)
 		f.readLimit, f.keyOf = maxOpen, func(offset uint64) string { return fmt.Sprint(offset) }
-		f.delays = &delayCounts{new(delayMemo), new(stream.Shard), "g"}
+		f.digests = &digestRef{new(digestCache), new(stream.Shard), "g"}
 		if got := f.failAll(); got != retries {
 			t.Fatalf("ordered %t: %d records were delivered, want %d", ordered, got, retries)
 		}
@@ -69,15 +69,15 @@ func TestWaitingRetriesDoNotBlockNewRecords(t *testing.T) {
 
 func TestWaitingRetriesAreLimitedInBytes(t *testing.T) {
 	f := newGroup(t, 0, wire.GroupPolicy{}, false)
-	f.readLimit, f.delays = maxOpen, &delayCounts{new(delayMemo), new(stream.Shard), "g"}
-	for range maxPageBytes / 64 { // a page for each record
+	f.readLimit, f.digests = maxOpen, &digestRef{new(digestCache), new(stream.Shard), "g"}
+	for range maxRetryBytes / 64 { // a page for each record
 		f.publish(1)
 		f.tail += pageSpan
 	}
 	failed := f.failAll()
 	f.change(func(g *group) {
-		if slack := int64(maxPackedRecords) << 8; g.pageBytes < maxPageBytes || g.pageBytes > maxPageBytes+slack {
-			t.Errorf("fail %d scattered records: got %d bytes of pages, want about %d", failed, g.pageBytes, maxPageBytes)
+		if slack := int64(maxPackedRecords) << 8; g.pageBytes < maxRetryBytes || g.pageBytes > maxRetryBytes+slack {
+			t.Errorf("fail %d scattered records: got %d bytes of pages, want about %d", failed, g.pageBytes, maxRetryBytes)
 		}
 	})
 	if failed < 45_000 || failed > 60_000 {
@@ -95,4 +95,53 @@ func TestBlockedGroupNamesItsLimit(t *testing.T) {
 	f.lowMemory = false
 	f.failAll()
 	f.expectBlocked("behind one key", wire.ReasonOrderedBacklog)
+}
+
+func TestManyWaitingRetriesStillHoldTheirKeysAndOnlyThose(t *testing.T) {
+	const retries = 2 * maxFrontierHeads
+	f := newGroup(t, retries, wire.GroupPolicy{}, true)
+	f.readLimit, f.keyOf = maxOpen, func(offset uint64) string { return fmt.Sprint(offset % (retries + 1)) }
+	f.digests = &digestRef{new(digestCache), new(stream.Shard), "g"}
+	f.failAll()
+	f.publish(3000) // only the first has a new key
+	expectOffsets(t, f.poll(10), retries)
+	f.change(func(g *group) {
+		g.indexKeys()
+		decoded := 0
+		for i := range g.pages {
+			decoded += int(bit(g.pages[i].decoded))
+		}
+		if decoded > 1 || len(g.keys.heads) != retries+1 {
+			t.Errorf("index the keys: got %d heads from %d decoded pages, want %d from at most one", len(g.keys.heads), decoded, retries+1)
+		}
+		if frontier, err := g.frontier(); err != nil || len(frontier.Heads) != retries+1 {
+			t.Errorf("frontier: got %d keys and error %v, want all %d, so that other keys need not wait", len(frontier.Heads), err, retries+1)
+		}
+	})
+}
+
+// BenchmarkJobBesideRetries claims and acknowledges one record.
+func BenchmarkJobBesideRetries(b *testing.B) {
+	for _, c := range []struct {
+		name         string
+		retries, gap int
+		ordered      bool
+	}{{"consecutive", 100_000, 0, false}, {"scattered", 45_000, pageSpan, false}, {"ordered", 95_000, 0, true}} {
+		b.Run(c.name, func(b *testing.B) {
+			f := newGroup(b, 0, wire.GroupPolicy{}, c.ordered)
+			f.readLimit, f.keyOf = maxOpen, func(offset uint64) string { return fmt.Sprint(offset) }
+			f.digests = &digestRef{new(digestCache), new(stream.Shard), "g"}
+			for range c.retries {
+				f.publish(1)
+				f.tail += uint64(c.gap)
+			}
+			f.failAll()
+			for b.Loop() {
+				f.publish(1)
+				if _, err := f.serve(&wire.GroupAck{Offset: f.poll(1)[0].Offset}); err != nil {
+					b.Fatalf("acknowledge: got %v, want no error", err)
+				}
+			}
+		})
+	}
 }

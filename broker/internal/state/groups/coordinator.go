@@ -35,7 +35,7 @@ type Coordinator struct {
 	start        stopwatchStart // set by the first request
 	// deferrals has queue.deferral for the groups that have no queue.
 	deferrals map[groupKey]deferral
-	delays    delayMemo
+	digests   digestCache
 }
 
 // groupKey identifies a group without keeping a closed shard in memory.
@@ -65,7 +65,7 @@ type queue struct {
 	refs      int           // number of requests using the queue; guarded by Coordinator.mu
 	batchSlot chan struct{} // semaphore of capacity 1, held while a batch is committed
 	deferral  deferral      // guarded by batchSlot
-	delays    delayCounts
+	digests   digestRef
 	waiting   waitingPolls
 
 	mu      sync.Mutex
@@ -98,7 +98,7 @@ func (c *Coordinator) acquireQueue(shard *stream.Shard, name string) *queue {
 			c.queues = make(map[queueKey]*queue)
 			c.start = stopwatchStart{id: rand.Uint64() | 1, at: time.Now()} //nolint:gosec // the ID need only be unique
 		}
-		q = &queue{queueKey: key, start: c.start, batchSlot: make(chan struct{}, 1), delays: delayCounts{&c.delays, shard, name}}
+		q = &queue{queueKey: key, start: c.start, batchSlot: make(chan struct{}, 1), digests: digestRef{&c.digests, shard, name}}
 		q.waiting.wakeUps = make(chan struct{}, 1)
 		if len(c.deferrals) > 0 {
 			idle := groupKey{weak.Make(shard), name}
@@ -179,7 +179,7 @@ func (q *queue) commit(ctx context.Context, site *Site, batch []*operation) {
 		g.reset()
 		groupPool.Put(g)
 	}()
-	c := commit{site: site, start: q.start, name: q.name, batch: batch, group: g, deferral: q.deferral, delays: &q.delays}
+	c := commit{site: site, start: q.start, name: q.name, batch: batch, group: g, deferral: q.deferral, digests: &q.digests}
 	err := c.run(ctx)
 	if e, ok := errors.AsType[*stream.Error](err); ok && e.Reason == stream.ReasonMemoryFull {
 		c.noMemory = e // commit the rest of the batch without its dead letters
@@ -219,7 +219,7 @@ type commit struct {
 	group    *group
 	noMemory *stream.Error
 	deferral deferral
-	delays   *delayCounts
+	digests  *digestRef
 
 	outcome
 }
@@ -245,7 +245,7 @@ func (c *commit) run(ctx context.Context) error {
 
 func (c *commit) decide(ctx context.Context, view shardstate.View, now time.Time) (*shardstate.Command, error) {
 	g, at, enabled := c.group, c.site.view(ctx, view, now), c.site.Gate.Enabled(capability.GroupPolicies)
-	at.stopwatch, at.noMemory, at.delays = c.start.read(), c.noMemory, c.delays
+	at.stopwatch, at.noMemory, at.digests = c.start.read(), c.noMemory, c.digests
 	c.outcome = outcome{}
 	at.deferral, at.lowMemory = c.deferral, !c.site.Shard.StateMemory().CanGrow(lowMemoryBytes)
 	if err := g.load(view.State, c.name, at, enabled); err != nil {

@@ -19,9 +19,11 @@ func (g *group) frontier() (*wire.GroupFrontier, error) {
 			f.Heads[key], f.Settled = rank, min(f.Settled, rank)
 		}
 	}
+	retried := 0
 	for e := range g.entries(func(s *summary) bool { return s.open > s.waiting }) {
 		if e.status != waiting {
 			list(e.key, e.rank)
+			retried += int(bit(e.failures > 0 || e.status == delayed))
 		}
 	}
 	var err error
@@ -29,8 +31,8 @@ func (g *group) frontier() (*wire.GroupFrontier, error) {
 		return nil, err
 	}
 	f.Settled = min(f.Settled, f.Unlisted)
-	if len(f.Heads) > maxFrontierHeads {
-		f.Unlisted = min(f.Unlisted, slices.Sorted(maps.Values(f.Heads))[maxFrontierHeads])
+	if limit := maxFrontierHeads + max(retried-maxOpen, 0); len(f.Heads) > limit {
+		f.Unlisted = min(f.Unlisted, slices.Sorted(maps.Values(f.Heads))[limit])
 	}
 	maps.DeleteFunc(f.Heads, func(_ uint64, rank wire.Rank) bool { return rank >= f.Unlisted })
 	// A shard that is full of blocked records cannot read up to its fence, and may be waiting for the shard that asks.

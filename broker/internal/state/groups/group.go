@@ -44,8 +44,8 @@ type group struct {
 	dead          deadLetterStore
 	// replaced is set if the stored pages and dead letters are obsolete, after a deletion or a migration.
 	replaced bool
-	// delaysCounted is set once page.delayed is valid.
-	delaysCounted bool
+	// digested is set once page.digest is valid.
+	digested bool
 	// storedLost is lost as it was stored.
 	storedLost uint64
 	// pollSize is the last poll's limit on records. reclaimed is set once a poll has reserved records for its consumer.
@@ -83,8 +83,8 @@ type shardView struct {
 	shared bool
 	// lowMemory is set while the stream has used up its share of the memory for state.
 	lowMemory bool
-	// delays remembers how many delayed records the stored pages have. It may be nil.
-	delays *delayCounts
+	// digests keeps the digests of the pages between requests. It may be nil.
+	digests *digestRef
 	// noMemory, if set, is the error for storing another dead letter.
 	noMemory *stream.Error
 	// deferral is the last failure to create a dead letter. It is not stored, because the cause can be a lack of memory.

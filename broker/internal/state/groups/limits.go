@@ -15,9 +15,9 @@ const (
 	maxNameBytes     = 255
 	maxConsumerBytes = 128
 	// Per group: at maxOpen unacknowledged records, polls deliver no new ones. Records that wait for a retry count only
-	// once the pages use maxPageBytes. An ordered group also stops reading at maxOrderedOpen records, including all that
+	// once the pages use maxRetryBytes. An ordered group also stops reading at maxOrderedOpen records, including all that
 	// wait. Beyond maxReclaims, the oldest entry of group.reclaims is dropped.
-	maxPageBytes   = 8 << 20
+	maxRetryBytes  = 8 << 20
 	maxOpen        = 10_000
 	maxOrderedOpen = 100_000
 	maxReclaims    = 256
@@ -26,8 +26,8 @@ const (
 	lowMemoryBytes = 64 << 10
 	// maxControlSpans limits group.controls. Further control records count as lost if they are removed unread.
 	maxControlSpans = 256
-	// maxFrontierHeads limits the keys that a shard lists for another. If failing keys fill it, the records that other shards
-	// have parked wait for some of them.
+	// maxFrontierHeads limits the keys that a shard lists for another. It exceeds maxOpen, and grows with the retries
+	// beyond that, so failing keys cannot fill it.
 	maxFrontierHeads = 16_384
 	// maxFrontierReadBytes limits the unread records that a shard reads for that list.
 	maxFrontierReadBytes = 256 << 10

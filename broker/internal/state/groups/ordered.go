@@ -50,10 +50,26 @@ func (g *group) indexKeys() {
 		return
 	}
 	g.keys.heads, g.keys.backlog = make(map[uint64]uint64, g.open-g.blocked), 0
-	for e := range g.entries(func(s *summary) bool { return s.open > s.waiting }) {
-		if e.key != 0 && e.status != waiting {
-			g.keys.heads[e.key] = e.offset
-			g.keys.backlog += backlogOf(e)
+	if g.isNearMaxOpen() {
+		g.digestPages()
+	}
+	for i := range g.pages {
+		p := &g.pages[i]
+		switch {
+		case !p.decoded && p.atLoad.open == p.atLoad.waiting:
+		case !p.decoded && p.digest != nil && p.atLoad.due > g.at.now: // no expiry has changed the page
+			for _, head := range p.digest.heads {
+				g.keys.heads[head.key] = head.offset
+			}
+			g.keys.backlog += p.digest.backlog
+		default:
+			entries := g.entriesOf(p)
+			for j := range entries {
+				if e := &entries[j]; e.key != 0 && e.status != waiting && e.status != finished {
+					g.keys.heads[e.key] = e.offset
+					g.keys.backlog += backlogOf(e)
+				}
+			}
 		}
 	}
 }

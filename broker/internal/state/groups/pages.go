@@ -29,10 +29,10 @@ type page struct {
 	stored      []byte // nil for a new page
 	decoded     bool
 	hasFinished bool
-	entries     []entry // ordered by offset; valid if decoded is set
-	atLoad      summary // valid unless decoded is set
-	version     uint64  // of stored
-	delayed     int     // see group.countStoredDelays
+	entries     []entry     // ordered by offset; valid if decoded is set
+	atLoad      summary     // valid unless decoded is set
+	version     uint64      // of stored
+	digest      *pageDigest // see group.digestPages
 }
 
 func (p *page) summary() summary {

@@ -68,7 +68,7 @@ func (g *group) busyKeys(m *wire.GroupKeyCheck) (busy []uint64) {
 	}
 	// No hold stops the unread records that are never parked. A shard without capacity may be waiting for the
 	// requesting shard, so those records must not block the request then.
-	allBusy := g.room() > 0 && g.hasUnheldUnread()
+	allBusy := g.capacity() > 0 && g.hasUnheldUnread()
 	for e := range g.entries(func(s *summary) bool { return m.Hold || s.open > s.waiting }) {
 		switch {
 		case e.key == 0 && g.draining: // the record's key is unknown

@@ -13,8 +13,8 @@ const (
 	maxRetryPage = 100
 )
 
-// storeLastError keeps the reason of a failure for readRetries, unless the broker has no memory for it. A group has at most
-// maxOpen last errors, because one with more unacknowledged records only replaces them.
+// storeLastError keeps the reason of a failure for readRetries, unless the broker has no memory for it. Above maxOpen
+// unacknowledged records it only replaces existing reasons, which limits their number.
 func (g *group) storeLastError(offset uint64, reason string) {
 	if g.at.noMemory != nil || g.open-g.blocked > maxOpen && g.dead.lastError(offset) == "" {
 		reason = ""

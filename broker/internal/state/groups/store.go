@@ -42,7 +42,7 @@ func countOutside(shard *stream.Shard, run span, from, to uint64) uint64 {
 func (g *group) reset() {
 	pages := g.pages[:cap(g.pages)]
 	for i := range pages {
-		pages[i].stored = nil
+		pages[i].stored, pages[i].digest = nil, nil
 	}
 	*g = group{pages: pages[:0]}
 }
