@@ -4,13 +4,13 @@ import (
 	"crypto/subtle"
 	"encoding/json"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
 	"sync/atomic"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/internal/transport/network"
 )
 
 // consoleRequests are the API requests that the console sends. The proxy forwards no others.
@@ -41,7 +41,7 @@ func (p *consoleProxy) handler() http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Reject DNS rebinding attacks, whose requests carry the attacking site's name in the Host header.
-		if !network.IsLoopback((&url.URL{Host: r.Host}).Hostname()) {
+		if host := (&url.URL{Host: r.Host}).Hostname(); host != "localhost" && !net.ParseIP(host).IsLoopback() {
 			http.Error(w, "the console is served only on localhost", http.StatusMisdirectedRequest)
 			return
 		}
