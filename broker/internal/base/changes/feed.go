@@ -1,0 +1,91 @@
+package changes
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Feed passes each change to the queues of several loops. The zero value is ready to use, and a nil Feed ignores changes.
+type Feed[K comparable] struct {
+	// round counts the calls of Reader.Take. A key that was added in the current round is still in every queue.
+	round atomic.Uint64
+
+	mu     sync.Mutex // guards queues, and orders writes of round with additions to the queues
+	queues []*Queue[K]
+}
+
+// Note reports a change of one subject. A subject that changes often uses a Source instead.
+func (f *Feed[K]) Note(key K) {
+	if f != nil {
+		f.add(key)
+	}
+}
+
+func (f *Feed[K]) add(key K) (round uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, q := range f.queues {
+		q.Add(key)
+	}
+	return f.round.Load()
+}
+
+// NoteAll reports a change that may affect every subject.
+func (f *Feed[K]) NoteAll() {
+	if f == nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, q := range f.queues {
+		q.AddAll()
+	}
+}
+
+// Reader is one loop's queue of a Feed.
+type Reader[K comparable] struct {
+	Queue[K]
+
+	feed *Feed[K]
+}
+
+// NewReader adds a queue, which exists for as long as the feed.
+func (f *Feed[K]) NewReader() *Reader[K] {
+	r := &Reader[K]{feed: f}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.queues = append(f.queues, &r.Queue)
+	return r
+}
+
+// Take is like Queue.Take, and makes every Source report its next change.
+func (r *Reader[K]) Take(now time.Time) (keys []K, sweep bool) {
+	r.feed.mu.Lock()
+	defer r.feed.mu.Unlock()
+	r.feed.round.Add(1)
+	return r.Queue.Take(now)
+}
+
+// Source reports the changes of one subject. A nil Source ignores them.
+type Source[K comparable] struct {
+	feed    *Feed[K]
+	key     K
+	notedIn atomic.Uint64 // the feed's round at the last report
+}
+
+// NewSource returns a source for the key, or nil if f is nil.
+func (f *Feed[K]) NewSource(key K) *Source[K] {
+	if f == nil {
+		return nil
+	}
+	return &Source[K]{feed: f, key: key}
+}
+
+// Note reports a change. It costs two atomic loads unless a loop has taken keys since the last report, so it can be
+// called for each commit or delivery. In round 0 it reports nothing, because every queue begins with a sweep.
+func (s *Source[K]) Note() {
+	if s != nil && s.notedIn.Load() != s.feed.round.Load() {
+		s.notedIn.Store(s.feed.add(s.key))
+	}
+}
