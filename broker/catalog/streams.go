@@ -5,6 +5,7 @@ import (
 	"iter"
 	"reflect"
 	"slices"
+	"strconv"
 )
 
 // streamIndex stores the streams, with secondary indexes that avoid full scans.
@@ -13,6 +14,7 @@ type streamIndex struct {
 	byIncarnation tree[*Entry]
 	unsettled     tree[*Entry] // streams that are being deleted or moved, by Name.key
 	ownedCounts   tree[int]    // number of unreplicated shards, by the owner's node id
+	groupCounts   tree[int]    // number of Quorum shards, by groupKey
 }
 
 // set stores e under name n, or removes that name's stream if e is nil.
@@ -21,7 +23,7 @@ func (x *streamIndex) set(n Name, e *Entry) {
 	if old := x.byName.get(key); old != nil {
 		x.byIncarnation = x.byIncarnation.with(old.Incarnation, nil)
 		x.unsettled = x.unsettled.with(key, nil)
-		x.addOwnedCounts(old, -1)
+		x.addShardCounts(old, -1)
 	}
 	x.byName = x.byName.with(key, e)
 	if e == nil {
@@ -31,16 +33,22 @@ func (x *streamIndex) set(n Name, e *Entry) {
 	if e.Deleting || slices.ContainsFunc(e.Places, func(p ShardPlace) bool { return p.Moving != "" }) {
 		x.unsettled = x.unsettled.with(key, e)
 	}
-	x.addOwnedCounts(e, 1)
+	x.addShardCounts(e, 1)
 }
 
-func (x *streamIndex) addOwnedCounts(e *Entry, delta int) {
+func (x *streamIndex) addShardCounts(e *Entry, delta int) {
 	for _, p := range e.Places {
 		if p.Owner != "" {
 			x.ownedCounts = x.ownedCounts.with(p.Owner, x.ownedCounts.get(p.Owner)+delta)
 		}
+		if e.Spec.Durability == Quorum {
+			key := groupKey(p.Group)
+			x.groupCounts = x.groupCounts.with(key, x.groupCounts.get(key)+delta)
+		}
 	}
 }
+
+func groupKey(id uint32) string { return strconv.FormatUint(uint64(id), 10) }
 
 // Lookup returns the stream named n, or nil if there is none. The entry is shared and must not be modified.
 func (s *State) Lookup(n Name) *Entry { return s.streams.byName.get(n.key()) }
@@ -59,6 +67,9 @@ func (s *State) Unsettled() iter.Seq[*Entry] { return s.streams.unsettled.values
 
 // ShardsOwnedBy returns the number of unreplicated shards that a node owns.
 func (s *State) ShardsOwnedBy(node string) int { return s.streams.ownedCounts.get(node) }
+
+// ShardsInGroup returns the number of Quorum shards that are assigned to a Raft group.
+func (s *State) ShardsInGroup(id uint32) int { return s.streams.groupCounts.get(groupKey(id)) }
 
 // OwnedShards returns the number of unreplicated shards, including those of removed brokers.
 func (s *State) OwnedShards() int {

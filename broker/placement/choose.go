@@ -71,20 +71,15 @@ func (p *planner) chooseGroups(spec *catalog.StreamSpec, from uint32) []catalog.
 	if len(groups) == 0 {
 		return out
 	}
-	counts, own := make(map[uint32]int), make(map[uint32]int) // shards by group, of all streams and of this stream
-	for e := range p.v.State.All() {
-		if e.Spec.Durability != catalog.Quorum {
-			continue
-		}
+	own := make(map[uint32]int) // this stream's shards by group
+	if e := p.v.State.Lookup(spec.Name); e != nil && e.Spec.Durability == catalog.Quorum {
 		for _, place := range e.Places {
-			if counts[place.Group]++; e.Spec.Name == spec.Name {
-				own[place.Group]++
-			}
+			own[place.Group]++
 		}
 	}
 	scores := newScores[uint32](p.busy)
 	for _, g := range groups {
-		scores.counts[g.ID], scores.usage[g.ID] = counts[g.ID], g.usage
+		scores.counts[g.ID], scores.usage[g.ID] = p.v.State.ShardsInGroup(g.ID), g.usage
 	}
 	scores.setMeans()
 	total := p.v.State.Settings().Groups
