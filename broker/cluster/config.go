@@ -87,7 +87,7 @@ type Config struct {
 	// unknown. It must not block.
 	CertificateExpiry func() time.Time
 	// Measure, if set, samples this broker's disk and shards for load-aware placement. It returns false until the
-	// broker has opened its shards. It may block.
+	// broker has opened its shards. It may block. Calls do not overlap, and every result is used.
 	Measure func() (Measurement, bool)
 	// DiskFull, if set, reports whether this broker rejects new records for lack of space. It must not block.
 	DiskFull func() bool

@@ -1,34 +1,37 @@
 package cluster
 
-import "felix.dev/felix/broker/placement"
-
 // followerMeter averages the traffic of follower reads, which stays on a broker when leaderships move.
 type followerMeter struct {
-	delivered map[placement.Unit]uint64 // the nonzero counters of the previous measurement; nil before the first
-	bytes     map[uint32]float64        // exponentially decaying sums, by group
-	seconds   float64
+	started  bool               // whether the first measurement, which is only a baseline, has ended
+	newBytes map[uint32]uint64  // since the previous measurement, by group
+	bytes    map[uint32]float64 // exponentially decaying sums, by group
+	seconds  float64
 }
 
-// add records a measurement, and returns the bytes per second of each group that has follower reads.
-func (m *followerMeter) add(shards []ShardSample, elapsed, decay float64) map[uint32]int64 {
-	before := *m
-	m.delivered, m.bytes = map[placement.Unit]uint64{}, map[uint32]float64{}
-	for i := range shards {
-		if s := &shards[i]; s.FollowerDelivered > 0 {
-			shard := placement.Unit{Incarnation: s.Incarnation, Shard: s.Shard}
-			m.delivered[shard] = s.FollowerDelivered
-			m.bytes[s.Group] += float64(increase(before.delivered[shard], s.FollowerDelivered))
-		}
+// add counts bytes toward the current measurement.
+func (m *followerMeter) add(group uint32, bytes uint64) {
+	if m.started && bytes > 0 {
+		m.newBytes[group] += bytes
 	}
-	if before.delivered == nil { // the first measurement is only a baseline
-		clear(m.bytes)
+}
+
+// advance completes a measurement, and returns the bytes per second of each group that has follower reads.
+func (m *followerMeter) advance(elapsed, decay float64) map[uint32]int64 {
+	if !m.started {
+		*m = followerMeter{started: true, newBytes: map[uint32]uint64{}, bytes: map[uint32]float64{}}
 		return nil
 	}
 	m.seconds = m.seconds*decay + elapsed
-	rates := map[uint32]int64{}
 	for group := range m.bytes {
-		m.bytes[group] += before.bytes[group] * decay
-		if rate := int64(m.bytes[group] / m.seconds); rate > 0 {
+		m.bytes[group] *= decay
+	}
+	for group, n := range m.newBytes {
+		m.bytes[group] += float64(n)
+	}
+	clear(m.newBytes)
+	rates := map[uint32]int64{}
+	for group, sum := range m.bytes {
+		if rate := int64(sum / m.seconds); rate > 0 {
 			rates[group] = rate
 		}
 	}

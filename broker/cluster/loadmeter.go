@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"cmp"
-	"math"
+	"maps"
 	"slices"
 	"time"
 
@@ -17,6 +17,10 @@ type Measurement struct {
 	// StateReserve is the most that admitted state can exceed StateLimit.
 	StateReserve int64
 	Shards       []ShardSample
+	// If Partial is set, Shards may omit a shard that has not changed since the previous measurement, and Closed has the
+	// incarnations and indexes of the shards that have closed since then.
+	Partial bool
+	Closed  []placement.Unit
 }
 
 // ShardSample is the size and the traffic counters of a shard that is open on this broker.
@@ -53,37 +57,19 @@ const (
 	minListedTraffic = 64 // bytes per second
 )
 
-// loadMeter turns measurements into load reports with smoothed rates. It is not safe for concurrent use.
+// loadMeter turns measurements into load reports with smoothed rates. The work for a partial measurement follows the
+// changed shards and the units with traffic. It is not safe for concurrent use.
 type loadMeter struct {
 	interval      time.Duration
-	first, latest time.Time // times of the first and the latest measurement
-	counters      map[placement.Unit]shardCounters
-	units         map[placement.Unit]*unitMeter
+	first, latest time.Time                      // times of the first and the latest measurement
+	shards        map[placement.Unit]ShardSample // the last sample of each open shard
+	units         map[placement.Unit]*unitMeter  // all units that do not rest
+	resting       restingUnits
 	followers     followerMeter
 }
 
-// shardCounters holds a shard's counters at a measurement.
-type shardCounters struct {
-	published, delivered uint64
-	at                   time.Time
-}
-
-// unitMeter is the size and the moving average of the traffic of a group or an unreplicated shard.
-type unitMeter struct {
-	bytes, stateBytes                             int64
-	volatile, incoming, refused, outrun, unloaded bool
-
-	in, out, seconds float64 // exponentially decaying sums; a rate is a sum divided by seconds
-
-	seenAt       time.Time // last measurement that included the unit
-	servedAt     time.Time // last measurement at which this broker served the unit
-	servingSince time.Time
-
-	newIn, newOut uint64 // bytes since the previous measurement
-}
-
 func newLoadMeter(interval time.Duration) *loadMeter {
-	return &loadMeter{interval: interval, counters: make(map[placement.Unit]shardCounters), units: make(map[placement.Unit]*unitMeter)}
+	return &loadMeter{interval: interval, shards: make(map[placement.Unit]ShardSample), units: make(map[placement.Unit]*unitMeter)}
 }
 
 // add records a measurement that was taken at now, and returns the resulting report. now must increase with each call.
@@ -91,67 +77,96 @@ func (m *loadMeter) add(now time.Time, sample *Measurement) *loadReport {
 	if m.first.IsZero() {
 		m.first = now
 	}
+	for _, key := range m.closedShards(sample) {
+		m.removeShard(key)
+	}
 	for i := range sample.Shards {
-		m.addShard(now, &sample.Shards[i])
+		m.addShard(&sample.Shards[i])
 	}
-	for key, c := range m.counters {
-		if !c.at.Equal(now) {
-			delete(m.counters, key)
-		}
-	}
-	elapsed := now.Sub(m.latest).Seconds()
-	decay := math.Exp(-elapsed / (smoothingIntervals * m.interval).Seconds())
-	for key, u := range m.units {
-		switch {
-		case now.Sub(u.seenAt) > handoverIntervals*m.interval:
-			delete(m.units, key)
-		case u.servedAt.Equal(now) && u.servingSince.Before(now):
-			u.in, u.out, u.seconds = u.in*decay+float64(u.newIn), u.out*decay+float64(u.newOut), u.seconds*decay+elapsed
-		}
-	}
+	previous, decay := m.latest, decayOver(now.Sub(m.latest), m.interval)
 	m.latest = now
+	active := make(map[placement.Unit]*unitMeter) // a map that only shrinks would cost its largest size to iterate
+	for key, u := range m.units {
+		u.advance(now, previous, decay)
+		switch r := u.report(now, key, m.interval); {
+		case mayRest(&r):
+			m.resting.add(key, u)
+		case now.Sub(u.seenAt) <= handoverIntervals*m.interval:
+			active[key] = u
+		}
+	}
+	m.units = active
 	r := m.report(now)
-	r.addFollowerReads(m.followers.add(sample.Shards, elapsed, decay))
+	r.addFollowerReads(m.followers.advance(now.Sub(previous).Seconds(), decay))
 	r.DiskTotal, r.DiskFree, r.StateLimit, r.StateFree = sample.DiskTotal, sample.DiskFree, sample.StateLimit, sample.StateFree
 	r.StateReserve = sample.StateReserve
 	return r
 }
 
-func (m *loadMeter) addShard(now time.Time, s *ShardSample) {
-	shard := placement.Unit{Incarnation: s.Incarnation, Shard: s.Shard}
-	key := shard
+func (s *ShardSample) key() placement.Unit {
+	return placement.Unit{Incarnation: s.Incarnation, Shard: s.Shard}
+}
+
+// closedShards returns the shards that were open at the previous measurement, and no longer are.
+func (m *loadMeter) closedShards(sample *Measurement) []placement.Unit {
+	if sample.Partial {
+		return sample.Closed
+	}
+	closed := maps.Clone(m.shards)
+	for i := range sample.Shards {
+		if s := &sample.Shards[i]; !s.incoming {
+			delete(closed, s.key())
+		}
+	}
+	return slices.Collect(maps.Keys(closed))
+}
+
+// unitOf returns the meter of a shard's unit, which no longer rests.
+func (m *loadMeter) unitOf(s *ShardSample) *unitMeter {
+	key := s.key()
 	if s.Group != 0 {
 		key = placement.Unit{Group: s.Group}
 	}
 	u := m.units[key]
-	if u == nil {
+	if u != nil {
+		return u
+	}
+	if u = m.resting.take(key); u != nil {
+		u.skipTo(m.latest, m.interval)
+	} else {
 		u = &unitMeter{}
-		m.units[key] = u
 	}
-	if s.incoming && u.seenAt.Equal(now) { // the move has just finished
+	m.units[key] = u
+	return u
+}
+
+func (m *loadMeter) removeShard(key placement.Unit) {
+	if s, open := m.shards[key]; open {
+		m.unitOf(&s).open.add(&s, -1)
+		delete(m.shards, key)
+	}
+}
+
+func (m *loadMeter) addShard(s *ShardSample) {
+	if s.incoming {
+		m.unitOf(s).copying = s
 		return
 	}
-	if !u.seenAt.Equal(now) {
-		u.seenAt, u.bytes, u.stateBytes, u.newIn, u.newOut, u.unloaded = now, 0, 0, 0, 0, false
-	}
-	u.bytes, u.stateBytes = u.bytes+s.Bytes, u.stateBytes+s.StateBytes
-	u.volatile, u.incoming, u.refused, u.outrun = s.Volatile, s.incoming, s.refused, s.outrun
-	u.unloaded = u.unloaded || s.Unloaded
-	if !s.Serving {
+	before, known := m.shards[s.key()]
+	if known && before == *s {
 		return
 	}
-	if !u.servedAt.Equal(now) {
-		if u.servedAt.IsZero() || !u.servedAt.Equal(m.latest) {
-			u.servingSince, u.in, u.out, u.seconds = now, 0, 0, 0
-		}
-		u.servedAt = now
-	}
+	m.removeShard(s.key())
+	m.shards[s.key()] = *s
+	u := m.unitOf(s)
+	u.open.add(s, 1)
+	u.volatile = s.Volatile
 	// The first sample is only a baseline, because it includes records that were replayed or replicated earlier.
-	if before, ok := m.counters[shard]; ok {
-		u.newIn += increase(before.published, s.Published)
-		u.newOut += increase(before.delivered, s.Delivered)
+	if before.Serving && s.Serving {
+		u.newIn += increase(before.Published, s.Published)
+		u.newOut += increase(before.Delivered, s.Delivered)
 	}
-	m.counters[shard] = shardCounters{s.Published, s.Delivered, now}
+	m.followers.add(s.Group, increase(before.FollowerDelivered, s.FollowerDelivered))
 }
 
 // increase returns the growth of a counter that restarts at zero when its shard is reopened.
@@ -162,32 +177,21 @@ func increase(before, after uint64) uint64 {
 	return after - before
 }
 
-func (m *loadMeter) unitReport(now time.Time, key placement.Unit, u *unitMeter) unitReport {
-	r := unitReport{
-		Group: key.Group, Incarnation: key.Incarnation, Shard: key.Shard, Gone: !u.seenAt.Equal(now), Incoming: u.incoming, Refused: u.refused,
-		Outrun: u.outrun, Unloaded: u.unloaded, usageReport: usageReport{Bytes: u.bytes, StateBytes: u.stateBytes},
-	}
-	switch {
-	case u.seconds == 0 || now.Sub(u.servedAt) > handoverIntervals*m.interval:
-		return r
-	case !u.servedAt.Equal(now):
-		r.Rates = ratesFormer
-	case now.Sub(u.servingSince) < steadyIntervals*m.interval:
-		r.Rates = ratesNew
-	default:
-		r.Rates = ratesSteady
-	}
-	r.In, r.Out = int64(u.in/u.seconds), int64(u.out/u.seconds)
-	return r
+// significant reports whether a shard is large or busy enough to be listed.
+func (r *unitReport) significant() bool {
+	return r.size() >= minListedBytes || r.traffic() >= minListedTraffic
 }
 
 func (m *loadMeter) report(now time.Time) *loadReport {
-	out := &loadReport{Measured: true, Steady: now.Sub(m.first) >= steadyIntervals*m.interval}
-	var durable, volatile, unloaded, gone []unitReport
+	m.resting.summarize(m.interval)
+	out := new(m.resting.others)
+	out.Measured, out.Steady = true, now.Sub(m.first) >= steadyIntervals*m.interval
+	durable, volatile := slices.Clone(m.resting.durable), slices.Clone(m.resting.volatile)
+	var unloaded, gone []unitReport
 	for key, u := range m.units {
-		r := m.unitReport(now, key, u)
+		r := u.report(now, key, m.interval)
 		out.Total = out.Total.plus(r.current())
-		significant := r.size() >= minListedBytes || r.traffic() >= minListedTraffic
+		significant := r.significant()
 		switch {
 		case r.Group != 0 && r.usageReport != (usageReport{}), r.Incoming && !r.Gone:
 			out.Units = append(out.Units, r)

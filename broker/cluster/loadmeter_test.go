@@ -67,7 +67,7 @@ func TestTrafficIsContinuousAcrossAMove(t *testing.T) {
 			t.Errorf("round %d: the former owner has %+v", round, a)
 		}
 	}
-	if n := len(meters["a"].units) + len(meters["a"].counters); n > 0 {
+	if n := len(meters["a"].units) + len(meters["a"].shards) + len(meters["a"].resting.units); n > 0 {
 		t.Errorf("the former owner's meter has %d entries", n)
 	}
 }
@@ -85,5 +85,39 @@ func TestUnreachableBrokersSizeIsUsedOnlyAsALastResort(t *testing.T) {
 		if got := load.Units[placement.Unit{Group: 1}].Bytes; got != want {
 			t.Errorf("%d bytes, want %d", got, want)
 		}
+	}
+}
+
+func TestIdleShardsRestWithoutChangingTheReport(t *testing.T) {
+	meter, now := newLoadMeter(meterInterval), noon
+	measure := func(shards []ShardSample, closed ...placement.Unit) *loadReport {
+		now = now.Add(meterInterval)
+		return meter.add(now, &Measurement{Partial: true, Shards: shards, Closed: closed})
+	}
+	shards := make([]ShardSample, 200)
+	for i := range shards {
+		shards[i] = ShardSample{Incarnation: fmt.Sprintf("%03d", i), Serving: true, Bytes: int64(1<<20 - i), Volatile: i >= 190}
+	}
+	awake, resting := measure(shards), measure(nil)
+	for range 20 {
+		resting = measure(nil)
+	}
+	if len(meter.units) > 0 {
+		t.Errorf("measure idle shards: got %d units to visit, want 0", len(meter.units))
+	}
+	for i := range awake.Units {
+		awake.Units[i].Rates = ratesSteady
+	}
+	awake.Steady = true
+	if got, want := fmt.Sprintf("%+v", resting), fmt.Sprintf("%+v", awake); got != want {
+		t.Errorf("report of resting shards: got %s, want %s", got, want)
+	}
+
+	// A burst counts in full, and is averaged over the idle time too.
+	shards[150].Published = 1 << 20
+	got := measure(shards[150:151], shards[0].key())
+	wantIn := int64((1 << 20) * (1 - decayOver(meterInterval, meterInterval)) / meterInterval.Seconds())
+	if wantBytes := awake.Total.Bytes - shards[0].Bytes; got.Total.Bytes != wantBytes || got.Total.In < wantIn || got.Total.In > wantIn*101/100 {
+		t.Errorf("report after a burst and a closed shard: got %+v, want %d bytes and about %d in", got.Total, wantBytes, wantIn)
 	}
 }
