@@ -131,9 +131,10 @@ func (b *Broker) sampleNodeInfo() admin.BrokerFacts {
 	out := admin.BrokerFacts{Ready: b.ready(), Certificates: b.certificates(), Failing: b.failingTasks()}
 	if m := b.member; m != nil {
 		out.Ready = out.Ready && m.clusterCheck().Ready
-		out.Disk = nodeinfo.Disk(b.cfg.Volume, b.cfg.DataDir, b.reserve, m.cluster, b.streams, b.wal)
-		// Count the shards after reading Ready, so that a broker that reports ready has counted all of them.
-		out.Shards = adminapi.ShardHealth(b.streams)
+		// Select the streams after reading Ready, so that a broker that reports ready has counted all of its shards.
+		impaired := b.impaired.Streams()
+		out.Disk = nodeinfo.Disk(b.cfg.Volume, b.cfg.DataDir, b.reserve, m.cluster, impaired, b.wal)
+		out.Shards = adminapi.ShardHealth(impaired)
 	} else if b.relay == nil && b.cfg.DataDir != "" {
 		out.Disk.Total, out.Disk.Free, _ = datadir.UsageOf(b.cfg.Volume)(b.cfg.DataDir) // zero means unknown
 	}

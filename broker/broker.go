@@ -69,6 +69,7 @@ type Broker struct {
 	relay      *relayMode // same value as mode on a relay, otherwise nil
 	env        *backend.Env
 	streams    *registry.Registry
+	impaired   *registry.Selection // the streams that may have a problem
 	api        adminapi.Streams
 	// revocations is nil on a relay.
 	revocations *adminapi.Revocations

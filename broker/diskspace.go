@@ -38,7 +38,12 @@ func (b *Broker) watchDisk(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	var reclaiming atomic.Bool
 	tasks.Go(func() {
+		wasFull := false
 		b.reserve.Run(ctx, func() {
+			if full := b.reserve.Full(); wasFull != full { // the shards' earlier write failures count only while the disk is full
+				wasFull = full
+				b.env.Changes.NoteAll()
+			}
 			if b.member != nil {
 				b.member.cluster.ReportNow()
 			}

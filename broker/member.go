@@ -65,6 +65,7 @@ type member struct {
 
 	consistency  *consistency.Service
 	clusterFacts adminapi.ClusterFacts
+	meter        *nodeinfo.Meter
 
 	quarantinedDirCount atomic.Int64       // number of quarantined directories with records; set by scanQuarantine
 	caughtUp            atomic.Bool        // set once this broker has been in sync; never cleared
@@ -146,7 +147,7 @@ func (m *member) open(ctx context.Context) error {
 	})
 	b.api.DefaultDurability = catalog.Durability(b.cfg.Cluster.DefaultDurability)
 	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster, Log: b.log}
-	b.api.Peers.Register(b.streams)
+	b.api.Peers.Register(b.api)
 	m.followers = followers.New(followers.Config{
 		Self: m.self.Node, Peers: m.peers, Cluster: m.cluster, Replica: m.replicas.Replica, Leaving: b.leaving.Load,
 		SpreadThreshold: b.cfg.Tuning.SpreadThreshold,
@@ -218,6 +219,7 @@ func (m *member) openBackends(store *metadata.Raft, imported *catalog.State) {
 	backends := b.backends(owned)
 	backends[catalog.Quorum] = m.replicas
 	b.openRegistry(registry.Config{Store: store, Backends: backends, Cluster: m, Brokers: m.brokers})
+	m.meter = nodeinfo.NewMeter(b.cfg.Volume, b.cfg.DataDir, b.streams, b.memory)
 	m.transfers.Local, m.transfers.Sync = owned, b.streams.Sync
 	m.transfers.Register(fetches)
 }
@@ -284,6 +286,7 @@ func (m *member) watchCluster(ctx context.Context) {
 		case <-leadersChanged:
 			leadersChanged = m.cluster.LeadersChanged()
 			m.b.env.Routes.Notify()
+			m.b.env.Changes.NoteAll()
 		case <-m.cluster.Done():
 			if err := m.cluster.Err(); err != nil {
 				m.b.fail(m.withRetainedCopies(err))
@@ -300,7 +303,7 @@ func (m *member) measure() (cluster.Measurement, bool) {
 	if !m.shardsOpen.Load() {
 		return cluster.Measurement{}, false
 	}
-	return nodeinfo.Measure(m.b.cfg.Volume, m.b.cfg.DataDir, m.b.streams, m.b.memory), true
+	return m.meter.Measure(), true
 }
 
 // tombstoned reports whether a stream incarnation has a tombstone and no open replica, so its directory may be removed.
@@ -350,7 +353,7 @@ func (m *member) kafkaCoordinator() (*stream.Elsewhere, uint64) {
 }
 
 func (m *member) clusterAPI() admin.Cluster {
-	return adminapi.Cluster{Cluster: m.cluster, Problems: m.b.problems.Current}
+	return adminapi.Cluster{Cluster: m.cluster, Problems: m.b.problems.Current, Facts: &m.clusterFacts}
 }
 
 // RevocationList implements revocation.Lists.

@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/base/changes"
 	"felix.dev/felix/broker/internal/base/filecache"
 	"felix.dev/felix/broker/internal/base/notify"
 	"felix.dev/felix/broker/internal/base/readcache"
@@ -21,7 +22,9 @@ import (
 	"felix.dev/felix/broker/internal/ops/adminapi"
 	"felix.dev/felix/broker/internal/ops/nodeinfo"
 	"felix.dev/felix/broker/internal/state/kafkagroups"
+	"felix.dev/felix/broker/relay"
 	"felix.dev/felix/broker/server"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/format/inventory"
 	"felix.dev/felix/internal/rules/revocation"
 )
@@ -64,7 +67,7 @@ func (b *Broker) openEnv(context.Context) error {
 		Shard: b.cfg.shardConfig(), SegmentBytes: defaults.SegmentBytes,
 		Fsync:   catalog.Fsync{Mode: catalog.FsyncMode(defaults.Fsync), Every: time.Duration(defaults.FsyncEvery)},
 		Reserve: b.reserve, RedirectTime: b.cfg.moveTime(), Routes: &notify.Signal{}, Clock: b.clock, Memory: b.memory, Metrics: b.metrics,
-		Log: b.log, Background: b.background, ReadCache: readcache.New(b.memory),
+		Log: b.log, Background: b.background, ReadCache: readcache.New(b.memory), Changes: &changes.Feed[stream.Name]{},
 		StateMemory: statemem.NewPool(b.memory, b.cfg.NodeID), IndexesTimestamps: b.cfg.Kafka != nil, CompactionDue: make(chan struct{}, 1),
 	}
 	return nil
@@ -92,10 +95,13 @@ func (b *Broker) streamSpecs(yield func(*catalog.StreamSpec) bool) {
 
 func (b *Broker) openRegistry(cfg registry.Config) {
 	cfg.Routes, cfg.DiskFull, cfg.Log = b.env.Routes, b.reserve.Full, b.log
-	cfg.Memory = b.memory
+	cfg.Memory, cfg.Changes, cfg.Now = b.memory, b.env.Changes, b.clock.Now
 	cfg.SealsEpochs = func() bool { return b.capabilities.Enabled(capability.SealedEpochs) }
 	b.streams = registry.New(cfg)
+	b.impaired = adminapi.SelectImpaired(b.streams, b.cfg.NodeID)
 	b.api.Registry, b.api.Capabilities, b.api.Now = b.streams, b.capabilities, b.clock.Now
+	b.api.Subscribed = adminapi.SelectSubscribed(b.streams, func() *relay.Relay { return b.api.Proxy })
+	b.api.Grouped = adminapi.SelectGrouped(b.streams)
 	b.api.Defaults = b.streamDefaults
 	b.api.DefaultTailBytes = b.cfg.Effective().Streams.TailBytes
 	b.nodeInfo = nodeinfo.New(b.streams, b.metrics, b.sampleNodeInfo)

@@ -20,7 +20,7 @@ func partsOf(started interface{ CAFile() string }) *parts.Broker {
 	}
 	if m := b.member; m != nil {
 		p.Cluster, p.Consistency, p.RaftNode, p.Replicas = m.cluster, m.consistency, m.node, m.replicas
-		p.Self, p.Transfers, p.ClusterCheck, p.Measure = m.self, m.transfers, m.clusterCheck, m.measure
+		p.Self, p.Transfers, p.ClusterCheck = m.self, m.transfers, m.clusterCheck
 	}
 	return p
 }

@@ -103,13 +103,12 @@ func (m *member) links(brokers []problem.Broker) (links []problem.Link) {
 	return links
 }
 
-// processFacts visits every shard once.
 func (b *Broker) processFacts() problem.Process {
 	sample, clock, state := b.nodeInfo.Report(), b.clock.Reading(), b.env.StateMemory.Report()
 	memory := placement.BrokerLoad{StateLimit: state.StoredLimit, StateFree: state.Free()}
 	p := problem.Process{
 		Ready: b.ready(), Clock: clock.Describe(), Certificates: b.certificateFacts(), RetainedCopies: sample.RetainedCopies,
-		Shards: adminapi.ShardFaults(b.streams, b.cfg.NodeID), MemoryFull: b.relay == nil && !memory.HasMemory(0),
+		Shards: adminapi.ShardFaults(b.impaired.Streams(), b.cfg.NodeID), MemoryFull: b.relay == nil && !memory.HasMemory(0),
 		Disk: problem.Disk{
 			Total: sample.Disk.Total - b.withheldBytes.Load(), Free: sample.Disk.Free,
 			Full: sample.Disk.Full || b.reserve.Full(), Error: sample.Disk.Problem,

@@ -39,6 +39,7 @@ func (m *member) openProxy() (err error) {
 	}}
 	shard := b.cfg.shardConfig()
 	shard.Clock, shard.Memory = b.clock, b.memory
+	shard.Changes = b.env.Changes
 	m.proxyRelay, err = relay.New(relay.Config{
 		Client: func(tenant string) (client.Config, error) {
 			return client.Config{

@@ -42,6 +42,7 @@ func (r *relayMode) open(ctx context.Context) (err error) {
 	r.id = b.cfg.NodeID + "." + rand.Text()[:8]
 	shard := b.cfg.shardConfig()
 	shard.Clock, shard.Memory = b.clock, b.memory
+	shard.Changes = b.env.Changes
 	b.downstream = &downstream.Tracker{
 		Self:    r.id,
 		Current: func(tenant string) downstream.Snapshot { return r.upstream.Relay.Revocations(tenant) },

@@ -248,13 +248,13 @@ func (b *Broker) openServer(ctx context.Context) error {
 	if err := b.metrics.CollectRevocationAge(b.revocationAge); err != nil {
 		return err
 	}
-	if err := b.metrics.CollectGrowth(b.measureGrowth); err != nil {
+	if err := b.metrics.CollectGrowth(b.growthMeter()); err != nil {
 		return err
 	}
 	if err := b.metrics.CollectConsumerGroups(b.api.GroupMetrics); err != nil {
 		return err
 	}
-	source := adminapi.Metrics{Registry: b.streams, Proxy: b.api.Proxy, Broker: b.metricsState, Pollers: b.server.Pollers, IsRelay: b.relay != nil}
+	source := &adminapi.Metrics{Registry: b.streams, Proxy: b.api.Proxy, Broker: b.metricsState, Pollers: b.server.Pollers, IsRelay: b.relay != nil}
 	return b.metrics.Collect(source, metrics.CollectorConfig{})
 }
 

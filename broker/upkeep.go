@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/cleaner"
+	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/internal/ops/adminapi"
 	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/base/sleep"
@@ -19,11 +20,12 @@ import (
 const (
 	additionCheckInterval = time.Second
 	sizeCheckInterval     = 2 * time.Second
+	retentionWakeInterval = 5 * time.Second
 	sizeCheckSubject      = "the size limits of streams"
 )
 
 // startUpkeep starts the goroutines that complete additions of shards, compact and index logs, end expired revocations,
-// and keep streams with a raised shard limit within their size limits.
+// wake parked retention checks, and keep streams with a raised shard limit within their size limits.
 func (b *Broker) startUpkeep(ctx context.Context) error {
 	if b.relay != nil {
 		return nil
@@ -41,9 +43,11 @@ func (b *Broker) startUpkeep(ctx context.Context) error {
 		b.log.Warn("failed to complete an addition of shards or a change of role", slog.String("stream", name.String()), slog.Any("error", err))
 	}}
 	every(additionCheckInterval, func() { additions.Check(ctx, b.leadsMetadata()) })
+	every(retentionWakeInterval, b.streams.RetentionWaker())
+	raised := b.streams.Select(adminapi.HasShardLimit)
 	every(sizeCheckInterval, func() {
 		b.expireRevocations(ctx)
-		b.checkSizes(ctx)
+		b.checkSizes(ctx, raised)
 	})
 	cleaning := cleaner.Config{
 		Env: b.env, Streams: b.streams, Interval: b.cfg.Tuning.CompactionInterval, MapBytes: b.cfg.Tuning.CompactionMapBytes,
@@ -75,14 +79,14 @@ func (s *StreamDefaults) groupWait() compaction.GroupWait {
 
 func (b *Broker) leadsMetadata() bool { return b.env.LeadsMetadata == nil || b.env.LeadsMetadata() }
 
-func (b *Broker) checkSizes(ctx context.Context) {
+func (b *Broker) checkSizes(ctx context.Context, raised *registry.Selection) {
 	if !b.leadsMetadata() {
 		b.background.Forget(sizeCheckSubject)
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 	defer cancel()
-	err := b.api.LowerShardLimits(limited)
+	err := b.api.LowerShardLimits(limited, raised.Streams())
 	b.background.Report(background.Retention, sizeCheckSubject, err)
 	if err != nil && ctx.Err() == nil {
 		b.log.Warn("failed to lower the size limit of a stream's shards; retrying", slog.Any("error", err))

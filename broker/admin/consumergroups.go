@@ -65,7 +65,8 @@ func (s *Server) listConsumerGroups(w http.ResponseWriter, r *http.Request, p Pr
 	differs := func(parameter, value string) bool { return q.Get(parameter) != "" && q.Get(parameter) != value }
 	var list ConsumerGroupList
 	if s.cfg.ConsumerGroups != nil {
-		list, err = s.cfg.ConsumerGroups.ConsumerGroups(r.Context(), func(ctx context.Context, names []Name) ([]Name, error) {
+		stream := Name{Tenant: q.Get("tenant"), Namespace: q.Get("namespace"), Stream: q.Get("stream")}
+		list, err = s.findConsumerGroups(r.Context(), stream, func(ctx context.Context, names []Name) ([]Name, error) {
 			names = slices.DeleteFunc(names, func(n Name) bool {
 				return differs("tenant", n.Tenant) || differs("namespace", n.Namespace) || differs("stream", n.Stream)
 			})
@@ -89,6 +90,18 @@ func (s *Server) listConsumerGroups(w http.ResponseWriter, r *http.Request, p Pr
 	}
 	writeJSON(w, http.StatusOK, list)
 	return nil
+}
+
+// findConsumerGroups asks about one stream if the query has all parts of its name and the implementation supports that.
+func (s *Server) findConsumerGroups(ctx context.Context, stream Name, allowed StreamFilter) (ConsumerGroupList, error) {
+	byStream, supported := s.cfg.ConsumerGroups.(interface {
+		ConsumerGroupsOf(context.Context, Name, StreamFilter) (ConsumerGroupList, error)
+	})
+	named := stream.Tenant != "" && stream.Namespace != "" && stream.Stream != ""
+	if supported && named {
+		return byStream.ConsumerGroupsOf(ctx, stream, allowed)
+	}
+	return s.cfg.ConsumerGroups.ConsumerGroups(ctx, allowed)
 }
 
 // ConsumerGroups lists the consumer groups of the whole cluster, for the streams that the caller may manage.

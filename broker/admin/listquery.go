@@ -2,10 +2,13 @@ package admin
 
 import (
 	"cmp"
+	"iter"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+
+	"felix.dev/felix/broker/catalog"
 )
 
 // shardFigures are the values of the "sort" parameter other than "name". A list is sorted by the sum over all shards,
@@ -89,6 +92,35 @@ func (q *listQuery) matches(n Name) bool {
 		return false
 	}
 	return q.search == "" || strings.Contains(strings.ToLower(n.Tenant+"/"+n.Namespace+"/"+n.CatalogName().Base()), q.search)
+}
+
+// start returns a name that precedes every entry of the page.
+func (q *listQuery) start() Name {
+	var start Name
+	if q.tenant != "" {
+		start = Name{Tenant: q.tenant, Namespace: q.namespace}
+	}
+	inNameOrder := q.figure == nil && q.after != nil
+	if inNameOrder && compareNames(q.after.name, start) > 0 {
+		return q.after.name
+	}
+	return start
+}
+
+// matching yields the matches among the ordered names that follow start. It stops after the query's tenant or namespace.
+func (q *listQuery) matching(names iter.Seq[catalog.Name]) iter.Seq[Name] {
+	return func(yield func(Name) bool) {
+		for stored := range names {
+			n := nameOf(stored)
+			pastNamespace := q.namespace != "" && n.Namespace != q.namespace
+			if q.tenant != "" && (n.Tenant != q.tenant || pastNamespace) {
+				return
+			}
+			if q.matches(n) && !yield(n) {
+				return
+			}
+		}
+	}
 }
 
 // apply returns the matching entries that follow the cursor, in order. It does not modify all.

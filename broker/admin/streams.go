@@ -133,35 +133,14 @@ func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamL
 	if err != nil {
 		return StreamList{}, err
 	}
+	if pager, ok := s.cfg.Streams.(streamPager); ok {
+		return listWithPager(r.Context(), p, pager, &query, limit)
+	}
 	all, err := s.cfg.Streams.Streams(r.Context())
 	if err != nil {
 		return StreamList{}, err
 	}
-	all = query.apply(all)
-	page := StreamList{Streams: []Stream{}}
-	for len(all) > 0 && page.Next == "" {
-		next := all[:min(len(all), limit+1)] // authorize in page-sized batches; the extra entry shows whether another page follows
-		all = all[len(next):]
-		names := make([]Name, len(next))
-		for i := range next {
-			names[i] = next[i].Spec.Name
-		}
-		granted, err := mayReadEach(r.Context(), p, names)
-		if err != nil {
-			return StreamList{}, err
-		}
-		for i, st := range next {
-			if !granted[i] {
-				continue
-			}
-			if len(page.Streams) == limit {
-				page.Next = query.cursorOf(&page.Streams[limit-1])
-				break
-			}
-			page.Streams = append(page.Streams, st)
-		}
-	}
-	return page, nil
+	return pageOf(r.Context(), p, all, &query, limit)
 }
 
 func (s *Server) getStream(w http.ResponseWriter, r *http.Request, p Principal) error {

@@ -80,15 +80,17 @@ type collector struct {
 	src     Source
 	maxSubs int
 
-	mu     iolock.Mutex  // serializes scrapes
-	labels *streamLabels // guarded by mu
+	mu         iolock.Mutex // serializes scrapes, and guards the fields below
+	labels     *streamLabels
+	subscribed subscriptionsByStream // the last subscriptions that a changeSource has reported
 }
 
 func newCollector(src Source, cfg CollectorConfig) *collector {
 	return &collector{
-		src:     src,
-		maxSubs: max(cmp.Or(cfg.MaxSubscriptions, 20), 0),
-		labels:  newStreamLabels(max(cmp.Or(cfg.MaxStreams, 500), 0)),
+		src:        src,
+		maxSubs:    max(cmp.Or(cfg.MaxSubscriptions, 20), 0),
+		labels:     newStreamLabels(max(cmp.Or(cfg.MaxStreams, 500), 0)),
+		subscribed: subscriptionsByStream{},
 	}
 }
 
@@ -110,22 +112,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	var streams []StreamState
-	var tail int64
-	problems := make(map[Problem]int)
-	for _, p := range Problems() {
-		problems[p] = 0
-	}
-	c.src.Streams(func(s StreamState) bool {
-		streams = append(streams, s)
-		tail += s.TailBytes
-		for _, p := range s.Problems {
-			problems[p]++
-		}
-		return true
-	})
-	series := c.labels.scrape(streams)
-	slow, states, onFollower := c.readSubscriptions(series)
+	series := c.readStreams()
+	subs := c.readSubscriptions(series)
 
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- constMetric(d, prometheus.GaugeValue, v, labels)
@@ -160,16 +148,20 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	counter(walCommitsDesc, st.WAL.Commits)
 	counter(walAppendsDesc, st.WAL.Appends)
 	gauge(walPoisonedDesc, boolToFloat(st.WAL.Poisoned))
-	for p, n := range problems {
-		gauge(problemsDesc, float64(n), string(p))
+	for _, p := range Problems() {
+		gauge(problemsDesc, float64(c.labels.problems[p]), string(p))
+	}
+	var tail int64
+	for _, s := range series {
+		tail += s.tailBytes
 	}
 	gauge(tailDesc, float64(tail))
-	gauge(streamsDesc, float64(len(streams)))
-	gauge(followerDesc, float64(onFollower))
-	for state, n := range states {
+	gauge(streamsDesc, float64(len(c.labels.previous)))
+	gauge(followerDesc, float64(subs.onFollower))
+	for state, n := range subs.states {
 		gauge(subsDesc, float64(n), state)
 	}
-	for _, s := range slow {
+	for _, s := range subs.slowest.subs {
 		gauge(subLagDesc, float64(s.LagRecords), s.Stream, strconv.FormatUint(s.ID, 10))
 	}
 	for label, s := range series {
@@ -202,37 +194,52 @@ func constMetric(d *prometheus.Desc, kind prometheus.ValueType, v float64, label
 	return m
 }
 
-// readSubscriptions adds each subscription to its stream's series. It returns the subscriptions with the highest lag
-// and the count in each state.
-func (c *collector) readSubscriptions(series map[string]*streamSeries) (_ []SubscriptionState, states map[string]int, onFollower int) {
-	states = make(map[string]int)
-	for _, s := range SubscriptionStates() {
-		states[s] = 0
+// readStreams returns the series of the streams, without their subscriptions.
+func (c *collector) readStreams() map[string]*streamSeries {
+	if src, ok := c.src.(changeSource); ok {
+		src.ChangedStreams(c.updateStream)
 	}
-	slow := topLag{max: c.maxSubs}
-	c.src.Subscriptions(func(s SubscriptionState) bool {
-		if _, ok := states[s.State]; ok {
-			states[s.State]++
-		} else {
-			states[otherLabel]++
-		}
-		if s.Follower {
-			onFollower++
-		}
-		if s.State != StatePolling {
-			slow.offer(s)
-		}
-		target := series[s.Stream]
-		if target == nil {
-			target = series[OtherStreams]
-		}
-		if target == nil { // the stream was created or deleted during this scrape
-			return true
-		}
-		target.subscriptions++
-		target.lagSum += s.LagRecords
-		target.lagMax = max(target.lagMax, s.LagRecords)
+	var listed []StreamState
+	c.src.Streams(func(s StreamState) bool {
+		listed = append(listed, s)
 		return true
 	})
-	return slow.subs, states, onFollower
+	return c.labels.scrape(listed)
+}
+
+func (c *collector) updateStream(name string, state *StreamState, subscriptions []SubscriptionState) {
+	delete(c.subscribed, name)
+	if state == nil {
+		c.labels.remove(name)
+		return
+	}
+	c.labels.update(state)
+	for _, s := range subscriptions {
+		c.subscribed.add(s, c.maxSubs)
+	}
+}
+
+// readSubscriptions adds the subscriptions to the series of their streams, and returns their totals.
+func (c *collector) readSubscriptions(series map[string]*streamSeries) *subscriptionSums {
+	listed := subscriptionsByStream{}
+	c.src.Subscriptions(func(s SubscriptionState) bool {
+		listed.add(s, c.maxSubs)
+		return true
+	})
+	total := newSubscriptionSums(c.maxSubs)
+	for _, s := range SubscriptionStates() {
+		total.states[s] = 0
+	}
+	for _, byStream := range []subscriptionsByStream{c.subscribed, listed} {
+		for name, sums := range byStream {
+			total.merge(sums)
+			// There is no series if the stream was created or deleted during this scrape.
+			if target := cmp.Or(series[name], series[OtherStreams]); target != nil {
+				target.subscriptions += sums.count
+				target.lagSum += sums.lagSum
+				target.lagMax = max(target.lagMax, sums.lagMax)
+			}
+		}
+	}
+	return total
 }

@@ -13,6 +13,14 @@ type Source interface {
 	Subscriptions(yield func(SubscriptionState) bool)
 }
 
+// changeSource is a Source that knows which streams have changed, so that a scrape need not visit idle ones. Its Streams and
+// Subscriptions methods yield only what ChangedStreams does not cover.
+type changeSource interface {
+	// ChangedStreams calls update for at least the streams whose state or subscriptions differ from its last call. state is
+	// nil if the stream was deleted.
+	ChangedStreams(update func(name string, state *StreamState, subscriptions []SubscriptionState))
+}
+
 // State contains the broker-wide values of a scrape.
 type State struct {
 	Ready             bool

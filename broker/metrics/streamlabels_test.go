@@ -63,3 +63,16 @@ func TestStreamLabelsWithZeroLimit(t *testing.T) {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
 }
+
+func TestUnchangedStreamTakesAFreedSlot(t *testing.T) {
+	b := newStreamLabels(1)
+	for _, name := range []string{"a", "b", "c"} {
+		b.update(new(stateOf(name, 1)))
+	}
+	b.scrape(nil)
+	b.remove("a")
+	got := b.scrape(nil)
+	if len(got) != 2 || got["b"] == nil || got["b"].logBytes != 1 || got[OtherStreams].logBytes != 1 {
+		t.Errorf("scrape after a deletion: got %v and %d bytes of others, want b and others with 1 byte each", records(got), got[OtherStreams].logBytes)
+	}
+}

@@ -155,11 +155,11 @@ func (s *shard) applyBatches(index, term uint64, at int64, batches []stream.Batc
 	s.rememberSum(before)
 	if s.Tables().Trimmed() != before.Trimmed() {
 		s.saveDue.Store(true)
-		sleep.Wake(s.g.reclaimWake)
+		s.reclaimSoon()
 	}
 	if s.Oldest() > s.log.Oldest() {
 		s.trimDue.Store(true)
-		sleep.Wake(s.g.reclaimWake)
+		s.reclaimSoon()
 	}
 	return nil
 }
@@ -169,6 +169,7 @@ func (s *shard) applyBatches(index, term uint64, at int64, batches []stream.Batc
 // It calls skip instead of apply if the shard needs repair and its stream was deleted. That happens when the Raft log
 // is replayed after the shard's files were removed, and possibly no replica has the files any more.
 func (s *shard) writeWithRetry(skip func(), apply func() error) bool {
+	defer s.g.trims.Add(s.slot)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.g.retryWrite(func() error {

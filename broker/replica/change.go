@@ -137,6 +137,7 @@ func (g *Group) add(s *shard) {
 	g.byKey[s.key], g.bySlot[s.slot] = s, s
 	s.leadIfReady()
 	g.mu.Unlock()
+	s.noteStatus()
 	g.cfg.Changed()
 }
 
@@ -145,6 +146,8 @@ func (g *Group) configure(s *shard, spec []byte) {
 	o.Spec = spec
 	s.spec.Store(&o)
 	s.readSettings(spec)
+	g.trims.Add(s.slot)
+	defer s.NoteChange()
 	cfg, err := g.cfg.Shard(o)
 	if err == nil {
 		s.SetCompression(cfg.Compress)
@@ -163,6 +166,7 @@ func (g *Group) remove(s *shard) {
 	delete(g.byKey, s.key)
 	delete(g.bySlot, s.slot)
 	g.mu.Unlock()
+	s.noteStatus()
 	g.cfg.Changed()
 	s.dropped.Store(true)
 	g.tasks.Go(func() {
@@ -185,6 +189,7 @@ func (g *Group) setShards(byKey map[ShardKey]*shard) {
 	g.byKey, g.bySlot = byKey, make(map[uint32]*shard, len(byKey))
 	for s := range maps.Values(byKey) {
 		g.bySlot[s.slot] = s
+		s.noteStatus()
 	}
 }
 

@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 var (
@@ -33,14 +35,35 @@ func (g *Group) CheckServing() error {
 	return nil
 }
 
-// impairedShards returns the shards that need a repair or whose state is not loaded, in no particular order.
+// impairedShards returns the shards that need a repair or whose state is not loaded, ordered by slot. It visits no shard
+// while the group is known to be intact.
 func (g *Group) impairedShards() (impaired []*shard) {
+	impairments := g.impairments.Load()
+	if impairments == g.intactAt.Load() {
+		return nil
+	}
 	g.mu.RLock()
-	defer g.mu.RUnlock()
 	for _, s := range g.bySlot {
-		if s.notLoaded() != nil || s.repairCause() != nil {
+		if s.impaired() {
 			impaired = append(impaired, s)
 		}
 	}
+	g.mu.RUnlock()
+	if len(impaired) == 0 {
+		g.intactAt.Store(impairments)
+	}
+	slices.SortFunc(impaired, func(a, b *shard) int { return cmp.Compare(a.slot, b.slot) })
 	return impaired
+}
+
+func (s *shard) impaired() bool { return s.notLoaded() != nil || s.repairCause() != nil }
+
+// noteStatus tells the periodic loops that the shard has joined or left the group, or has become impaired or intact.
+func (s *shard) noteStatus() {
+	if s.impaired() {
+		s.g.impairments.Add(1)
+	}
+	s.g.trims.Add(s.slot)
+	s.g.reclaims.Add(s.slot)
+	s.NoteChange()
 }

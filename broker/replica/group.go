@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"felix.dev/felix/broker/internal/base/changes"
 	"felix.dev/felix/broker/quorum"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/base/iolock"
@@ -47,6 +48,12 @@ type Group struct {
 	stuck         atomic.Pointer[failure]
 	touchedShards []*shard // scratch space of applyBatch
 	cost          stateCost
+
+	// impairments counts the times that a shard began to need a repair or was unloaded. intactAt is its value before the
+	// last search that found no such shard.
+	impairments, intactAt atomic.Uint64
+	// The queues have the slots of the shards that trimLoop and reclaimLoop must visit.
+	trims, reclaims changes.Queue[uint32]
 
 	leadership  leadershipState
 	repairWake  chan struct{} // wakes repairLoop; capacity 1
@@ -126,6 +133,23 @@ func (g *Group) shardsBySlot() []*shard {
 	return slices.SortedFunc(maps.Values(g.bySlot), func(a, b *shard) int { return int(int64(a.slot) - int64(b.slot)) })
 }
 
+// takeShards returns the shards that a queue has for its loop, ordered by slot.
+func (g *Group) takeShards(q *changes.Queue[uint32]) (shards []*shard) {
+	slots, sweep := q.Take(g.cfg.Now())
+	if sweep {
+		return g.shardsBySlot()
+	}
+	slices.Sort(slots)
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	for _, slot := range slots {
+		if s := g.bySlot[slot]; s != nil {
+			shards = append(shards, s)
+		}
+	}
+	return shards
+}
+
 // ShardInfo describes this broker's replica of a shard.
 type ShardInfo struct {
 	Opening
@@ -157,8 +181,10 @@ type Status struct {
 // Status reports whether the group is serving or stuck, and counts its shards.
 func (g *Group) Status() Status {
 	st := Status{Serving: g.Serving(), Stuck: g.Stuck()}
-	for _, s := range g.shardsBySlot() {
-		st.Shards++
+	g.mu.RLock()
+	st.Shards = len(g.bySlot)
+	g.mu.RUnlock()
+	for _, s := range g.impairedShards() {
 		if s.repairCause() != nil {
 			st.Repairing++
 		}

@@ -31,6 +31,11 @@ type retentionAware interface {
 	SetRetention(r seglog.Retention)
 }
 
+// ageAware is a Log that knows when the result of TrimPoint will advance. The age limit of any other Log is polled.
+type ageAware interface {
+	TrimPointTime(point uint64) (time.Time, bool)
+}
+
 // Segments adapts a seglog.Log to Log.
 func Segments(l *seglog.Log) Log { return segments{stream.Segments(l), l} }
 
@@ -47,6 +52,8 @@ func (s segments) Reset(base uint64) error           { return s.l.Reset(base) }
 func (s segments) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
 	return s.l.TrimPoint(maxBytes, maxAge, all)
 }
+
+func (s segments) TrimPointTime(point uint64) (time.Time, bool) { return s.l.TrimPointTime(point) }
 
 func (s segments) Records(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error) {
 	return s.l.Records(from, maxBytes, buf)

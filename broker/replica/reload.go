@@ -28,6 +28,7 @@ func (s *shard) reload() error {
 	switch {
 	case statemem.NotLoaded(err):
 		s.unloaded.Store(&failure{err})
+		s.noteStatus()
 		return nil
 	case errors.Is(err, errStateLost), errors.Is(err, quorum.ErrCompacted):
 		s.abandonBacklog(err)

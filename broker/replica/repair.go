@@ -19,7 +19,7 @@ func (g *Group) repairLoop() {
 	lastErr := make(map[*shard]string) // last logged error of each shard
 	for {
 		wait := time.Duration(-1)
-		for _, s := range g.shardsBySlot() {
+		for _, s := range g.impairedShards() {
 			if s.notLoaded() != nil {
 				wait = reloadInterval
 				err := s.reload()
@@ -115,6 +115,7 @@ func (s *shard) repair(ctx context.Context) error {
 	s.g.mu.Lock()
 	s.leadIfReady()
 	s.g.mu.Unlock()
+	s.noteStatus()
 	s.g.cfg.Changed()
 	return nil
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -100,5 +101,51 @@ func TestFreeingSpaceDoesNotBlockApply(t *testing.T) {
 		a.mustPublish(key, "during the removal")
 		release()
 		a.awaitLogBytes(t, key, 32<<10)
+	})
+}
+
+// countingLog counts the retention checks of a log.
+type countingLog struct {
+	segments
+
+	checks *atomic.Int64
+}
+
+func (l countingLog) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
+	l.checks.Add(1)
+	return l.segments.TrimPoint(maxBytes, maxAge, all)
+}
+
+func TestRetentionSkipsIdleShards(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		var checks atomic.Int64
+		b := newFixture(t, 1, func(cfg *Config) {
+			open := cfg.OpenLog
+			cfg.OpenLog = func(o Opening) (Log, error) {
+				l, err := open(o)
+				s, _ := l.(segments)
+				return countingLog{s, &checks}, err
+			}
+		})
+		a := b.lead(0)
+		limits := Opening{Spec: spec(testSpec{MaxAge: time.Hour, MaxBytes: 1 << 20})}
+		b.openShard(a, 0, limits)
+		key := b.openShard(a, 1, limits)
+		a.g.proposeTrims()
+		a.mustPublish(key, "old")
+		a.g.proposeTrims()
+
+		checks.Store(0)
+		b.clockOffset.Store(int64(59 * time.Minute))
+		a.g.proposeTrims()
+		if got := checks.Load(); got != 0 {
+			t.Errorf("check retention before a record expires: got %d calls of TrimPoint, want 0", got)
+		}
+		b.clockOffset.Store(int64(61 * time.Minute))
+		a.g.proposeTrims()
+		if got := a.shard(key).Oldest(); got != 1 {
+			t.Errorf("check retention after a record has expired: got oldest offset %d, want 1", got)
+		}
 	})
 }

@@ -158,6 +158,7 @@ func (s *shard) markForRepair(err error) {
 		s.g.cfg.Log.Error("shard replica is corrupt or incomplete, repairing it from other brokers", "shard", s.key, "err", err)
 	}
 	s.Unfollow()
+	s.noteStatus()
 	sleep.Wake(s.g.repairWake)
 }
 

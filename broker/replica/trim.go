@@ -27,16 +27,20 @@ func (g *Group) trimLoop() {
 		sleep.Wake(g.reclaimWake) // retry failed segment removals, because an idle shard may get no further trim entry
 		if g.Serving() {
 			g.proposeTrims()
+		} else {
+			g.trims.AddAll()
 		}
 	}
 }
 
+// proposeTrims checks the shards that have changed, have a record that is due to expire, or were left over a limit.
 func (g *Group) proposeTrims() {
 	var trims []trim
 	expired := map[*shard]uint64{}
-	for _, s := range g.shardsBySlot() {
+	for _, s := range g.takeShards(&g.trims) {
 		set := s.settings.Load()
-		if set == nil || (set.MaxBytes == 0 && set.MaxAge == 0) || s.repairCause() != nil || s.notLoaded() != nil || s.Role().Standby {
+		unlimited := set == nil || set.MaxBytes == 0 && set.MaxAge == 0
+		if unlimited || s.impaired() || s.Role().Standby {
 			continue
 		}
 		maxBytes := set.MaxBytes
@@ -62,6 +66,13 @@ func (g *Group) proposeTrims() {
 		if point := min(max(byAge, bySize), s.Mark()); point > s.Oldest() {
 			trims = append(trims, trim{s.slot, point})
 		}
+		// A pin or compaction can release the records of an oversized log without another entry.
+		oversized := maxBytes > 0 && s.log.Stats().Bytes > maxBytes
+		if err != nil || oversized || byAge > s.Oldest() {
+			g.trims.Add(s.slot)
+		} else if set.MaxAge > 0 && byAge < s.log.Next() {
+			g.trims.AddAt(s.slot, s.expiryOf(byAge, set.MaxAge))
+		}
 	}
 	for entry := range slices.Chunk(trims, maxTrims) {
 		p := g.Propose(appendTrims(nil, entry))
@@ -79,6 +90,23 @@ func (g *Group) proposeTrims() {
 	}
 }
 
+// expiryOf returns the earliest time at which the record at the log's last trim point can expire, or the zero time if that
+// is unknown.
+func (s *shard) expiryOf(point uint64, maxAge time.Duration) time.Time {
+	if l, ok := s.log.log().(ageAware); ok {
+		if appended, known := l.TrimPointTime(point); known {
+			return appended.Add(maxAge)
+		}
+	}
+	return time.Time{}
+}
+
+// reclaimSoon makes reclaimLoop visit the shard.
+func (s *shard) reclaimSoon() {
+	s.g.reclaims.Add(s.slot)
+	sleep.Wake(s.g.reclaimWake)
+}
+
 // reclaimLoop frees the space of trimmed records, so that applying a trim entry needs no disk I/O.
 func (g *Group) reclaimLoop() {
 	for {
@@ -87,7 +115,7 @@ func (g *Group) reclaimLoop() {
 		case <-g.ctx.Done():
 			return
 		}
-		for _, s := range g.shardsBySlot() {
+		for _, s := range g.takeShards(&g.reclaims) {
 			if g.ctx.Err() == nil && s.repairCause() == nil && (s.trimDue.Swap(false) || s.trimFailed.Load()) {
 				s.trimLog()
 			}
@@ -111,6 +139,7 @@ func (g *Group) applyTrims(trims []trim) {
 		}
 		s.positionMu.Unlock()
 		s.trimDue.Store(true)
+		g.reclaims.Add(s.slot)
 	}
 	sleep.Wake(g.reclaimWake)
 }
@@ -120,6 +149,7 @@ func (g *Group) applyTrims(trims []trim) {
 func (s *shard) saveTrim() {
 	if err := s.saveCurrent(); err != nil {
 		s.saveDue.Store(true)
+		s.g.reclaims.Add(s.slot)
 		s.g.cfg.Log.Debug("checkpoint after a trim postponed", "shard", s.key, "err", err)
 	}
 }
@@ -129,7 +159,13 @@ func (s *shard) trimLog() {
 	s.expireFollowerTail()
 	_, err := s.log.TrimTo(min(s.Oldest(), s.log.Next()))
 	s.report(background.Retention, err)
-	if repeated := s.trimFailed.Swap(err != nil); err != nil && !repeated && !errors.Is(err, seglog.ErrClosed) {
+	s.NoteChange()
+	repeated := s.trimFailed.Swap(err != nil)
+	if err == nil {
+		return
+	}
+	s.g.reclaims.Add(s.slot)
+	if !repeated && !errors.Is(err, seglog.ErrClosed) {
 		s.g.cfg.Log.Warn("retention cannot remove old segments", "shard", s.key, "err", err)
 	}
 }

@@ -40,9 +40,7 @@ func (g *Group) NotLoaded(key ShardKey) error {
 
 // UnloadedShards returns the number of shards whose state this replica has not loaded, except those of deleted streams.
 func (g *Group) UnloadedShards() (n int) {
-	g.mu.RLock()
-	defer g.mu.RUnlock()
-	for _, s := range g.bySlot {
+	for _, s := range g.impairedShards() {
 		if s.notLoaded() != nil && !s.sealed.Load() {
 			n++
 		}
@@ -57,6 +55,7 @@ func (s *shard) markUnloaded(revision uint64, cause error) {
 		s.g.cfg.Log.Error("shard state does not fit in memory; this replica does not serve the shard until it fits", "shard", s.key, "err", cause)
 	}
 	s.Unfollow()
+	s.noteStatus()
 	sleep.Wake(s.g.repairWake)
 }
 
@@ -65,6 +64,7 @@ func (s *shard) clearBacklog() {
 	s.TrimBefore(s.backlog.trimmed)
 	s.backlog = backlog{}
 	s.unloaded.Store(nil)
+	s.noteStatus()
 }
 
 // deferEntry adds an entry to the backlog and returns true if the shard's state is not loaded.

@@ -19,6 +19,14 @@ func (l *Log) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64,
 	return l.retentionPoint(maxBytes, maxAge, all)
 }
 
+// TrimPointTime returns the append time of the record at point, which the last TrimPoint must have returned for an age
+// limit. That result does not advance until the record expires. TrimPointTime returns false if the time is unknown.
+func (l *Log) TrimPointTime(point uint64) (time.Time, bool) {
+	l.trimMu.Lock()
+	defer l.trimMu.Unlock()
+	return time.UnixMicro(l.head.time), l.head.valid && l.head.offset == point
+}
+
 // retentionPoint computes the result of TrimPoint. After an error it returns the offset reached so far. The caller
 // holds trimMu.
 func (l *Log) retentionPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {

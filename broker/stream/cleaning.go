@@ -83,6 +83,7 @@ func (s *Shard) DropCopiesBefore(offset uint64) {
 	s.tail.mu.Unlock()
 	s.shapes.clear()
 	s.cleaning.version.Add(1)
+	s.changes.Note()
 }
 
 // forgetRemovedLag clears the lag of a subscription that has caught up through a compacted log. Its position lacks the

@@ -19,6 +19,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 		q.mu.Lock()
 		q.closeErr = closedError(reason)
 		close(s.closing)
+		s.changes.Note()
 		q.idle.Broadcast()
 		var rejected []*Publish
 		for q.running || len(q.waiting) > 0 || (len(q.inFlight) > 0 && ctx.Err() == nil) {

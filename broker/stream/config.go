@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/changes"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/base/producermem"
 	"felix.dev/felix/broker/internal/base/statemem"
@@ -64,6 +65,10 @@ type Config struct {
 	// ProducerExpiry reports whether that state may expire, which changes its format. It must not block. If it is nil,
 	// only the number of producers is limited.
 	ProducerExpiry func() bool
+
+	// Changes receives the shard's name after anything changes that the broker's periodic loops read. It may be nil. If it
+	// is set for a memory shard or a durable shard, the broker must call Shard.WakeRetention.
+	Changes *changes.Feed[Name]
 
 	// Clock timestamps and expires records. If it is nil, Now is used.
 	Clock Clock

@@ -26,6 +26,11 @@ func (s *Shard) FollowerBytes() uint64 {
 	return total
 }
 
+func (s *Subscription) countDelivered(bytes uint64) {
+	s.deliveredBytes.Add(bytes)
+	s.shard.changes.Note()
+}
+
 func (s *Subscription) assignedBytes() uint64 {
 	if s.opts.Following == nil || !s.opts.Assigned {
 		return 0
@@ -41,4 +46,5 @@ func (s *Shard) CountDelivered(bytes int) {
 	} else {
 		s.polledBytes.Add(uint64(bytes))
 	}
+	s.changes.Note()
 }

@@ -94,6 +94,7 @@ func (d *durableShard) handleAppendError(err error) *Error {
 	failure := appendError(err)
 	if errors.Is(err, seglog.ErrPoisoned) { // the log may not have called handleLogCommit with this error yet
 		d.shard.failure.Store(failure)
+		d.shard.changes.Note()
 	}
 	return failure
 }
@@ -132,6 +133,7 @@ func (d *durableShard) handleLogCommit(next uint64, err error) {
 func (d *durableShard) poison(err error) {
 	failure := commitError(err)
 	d.shard.failure.Store(failure)
+	d.shard.changes.Note()
 	d.shard.blockers.signal()
 	q := &d.shard.queue
 	q.mu.Lock()

@@ -78,6 +78,7 @@ func (s *Shard) AssumeSealed(epoch uint32) {
 	for old := s.assumedSeal.Load(); old < epoch && !s.assumedSeal.CompareAndSwap(old, epoch); {
 		old = s.assumedSeal.Load()
 	}
+	s.changes.Note()
 }
 
 // sealedAfter returns the sealed epoch after a command with the given result has run.

@@ -159,7 +159,7 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	m.next = base
 	m.stage(g, at, toRing)
 	s.makeVisible(g.frames)
-	s.mark.Store(m.next)
+	s.setMark(m.next)
 	s.announce()
 	return nil
 }
@@ -182,7 +182,7 @@ func (s *Shard) Jump(next uint64) error {
 	}
 	m.next = next
 	m.staging = stagingCursor{end: next, position: s.tail.position()}
-	s.mark.Store(next)
+	s.setMark(next)
 	s.restartViews()
 	s.announceJump()
 	return nil

@@ -98,7 +98,7 @@ func (s *Shard) ApplyImport(in Import) (Result, error) {
 	}
 	r.replayProducers(records)
 	s.makeVisible(g.frames)
-	s.mark.Store(r.next)
+	s.setMark(r.next)
 	if len(g.frames) > 0 {
 		s.announce()
 	} else {

@@ -416,7 +416,7 @@ func (s *Subscription) appendMatches(p *Piece, base uint64, records wire.Records
 // advanceFiltered updates the position of a filtered subscription after a write.
 func (s *Subscription) advanceFiltered(p *Piece) {
 	k := s.keys
-	s.deliveredBytes.Add(k.pending.at.minus(k.written.at).bytes)
+	s.countDelivered(k.pending.at.minus(k.written.at).bytes)
 	k.written = k.pending
 	s.entries.Store(k.written.at.entries)
 	s.bytes.Store(k.written.at.bytes)

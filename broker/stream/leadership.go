@@ -12,6 +12,7 @@ func (s *Shard) Lead() {
 	}
 	s.state.leaderEpoch.Add(1)
 	s.subs.leading = true
+	s.changes.Note()
 }
 
 // Pause makes the shard reject new subscriptions, while existing ones continue. Lead undoes a Pause.
@@ -20,6 +21,7 @@ func (s *Shard) Pause() {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	_, s.subs.leading = s.writer.(*sequencer) // memory and durable shards always lead, so they cannot be paused
+	s.changes.Note()
 }
 
 // Unlead rejects new subscriptions and ends the existing ones with reason. With EndMoved, subscribers are redirected to
@@ -33,6 +35,7 @@ func (s *Shard) Unlead(reason EndReason, to *Moved) {
 func (s *Shard) Spread(reason EndReason, to []*Moved) {
 	s.subs.mu.Lock()
 	s.subs.leading = false
+	s.changes.Note()
 	mark := s.mark.Load()
 	all := make([]*Subscription, 0, len(s.subs.byID))
 	for _, sub := range s.subs.byID {

@@ -178,7 +178,7 @@ func (s *Subscription) Advance(p Piece) {
 	} else {
 		s.entries.Add(uint64(p.entries))
 		s.bytes.Add(uint64(p.size))
-		s.deliveredBytes.Add(uint64(p.size))
+		s.countDelivered(uint64(p.size))
 	}
 	s.deliveredRecords.Add(uint64(p.Records))
 	s.midFrame, s.unreportedSkips = false, 0

@@ -149,7 +149,7 @@ func (s *Shard) Restore(st ReplicaState) error {
 	r.term = st.Term
 	r.next = st.Next
 	s.replaceState(st.Tables)
-	s.mark.Store(st.Next)
+	s.setMark(st.Next)
 	s.restartViews()
 	s.announceJump()
 	if st.Sealed {
@@ -171,6 +171,7 @@ func (s *Shard) Seal() (end uint64) {
 func (s *Shard) TrimBefore(oldest uint64) {
 	e := s.asExternalWriter()
 	e.firstReadable.Store(max(e.firstReadable.Load(), min(oldest, e.next)))
+	s.changes.Note()
 }
 
 // Repaired clears the corruption reported through Replicated.Damaged, so subscriptions may start at its offset again.

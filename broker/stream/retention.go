@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/internal/base/iolock"
 )
 
-// A shard checks retention when its oldest record is due to expire, but waits at least minRetentionWait and at most
-// maxRetentionWait. The maximum limits how long a step of the wall clock can delay a check.
+// A shard checks retention when its oldest record is due to expire, but waits at least minRetentionWait. Its timer runs
+// for at most maxRetentionWait, which limits how long a step of the wall clock can delay a check. A later check is parked.
 const (
 	minRetentionWait = 5 * time.Second
 	maxRetentionWait = time.Minute
@@ -23,10 +23,14 @@ type retention struct {
 	mu              iolock.Mutex // held during a check, so that Close waits for it
 	log             *seglog.Log
 	onError         func(error)
-	limitedBySize   bool // whether old records are removed when the log exceeds a size limit
+	maxAge          time.Duration // the age limit of log
+	limitedBySize   bool          // whether old records are removed when the log exceeds a size limit
 	lastCheckFailed bool
+	oldest          uint64    // the log's oldest offset at the last check
+	trimmedAt       time.Time // the last check that found oldest changed
 	timer           *time.Timer
 	stopped         bool
+	parked          atomic.Pointer[parkedCheck] // nil unless the next check waits for WakeRetention
 	// mustStoreOldest is true if the limits have changed and the log has not yet persisted its oldest offset.
 	mustStoreOldest bool
 
@@ -76,6 +80,7 @@ func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(err
 	}
 	changed := r.log != nil
 	r.log, r.onError, r.limitedBySize = log, failed, limits.MaxBytes > 0 && !limits.KeepAll
+	r.maxAge = limits.MaxAge
 	r.checkOnAppend.Store(false)
 	r.pin.log.Store(log)
 	log.SetRetention(limits)
@@ -99,7 +104,9 @@ func (d *durableShard) checkRetention() {
 	if r.stopped {
 		return
 	}
-	checked := r.log.Next()
+	defer d.shard.changes.Note()
+	r.parked.Store(nil)
+	checked, mark := r.log.Next(), d.shard.Mark()
 	wait, again, err := r.log.AdvanceOldest(d.shard.Mark())
 	if err != nil && !again { // the log is closed or corrupt
 		return
@@ -122,12 +129,24 @@ func (d *durableShard) checkRetention() {
 	r.lastCheckFailed = err != nil
 	d.shard.cfg.RetentionChecked(err)
 	if again {
-		r.timer.Reset(min(max(wait, minRetentionWait), maxRetentionWait))
+		d.scheduleCheck(wait, mark)
 	}
 	r.checkOnAppend.Store(r.limitedBySize && (!again || wait > minRetentionWait))
 	if r.log.Next() != checked {
 		r.checkSoon()
 	}
+}
+
+// scheduleCheck schedules the check that follows one which began at the given committed mark. The caller holds retention.mu.
+func (d *durableShard) scheduleCheck(wait time.Duration, mark uint64) {
+	r := &d.shard.retention
+	if oldest := r.log.Oldest(); oldest != r.oldest {
+		r.oldest, r.trimmedAt = oldest, time.Now()
+	}
+	if time.Since(r.trimmedAt) < maxRetentionWait { // the log may have postponed the roll that frees the space
+		wait = min(wait, maxRetentionWait)
+	}
+	d.shard.scheduleAgeCheck(parkedCheck{empty: r.oldest >= mark, mark: mark}, wait, r.maxAge, d.checkRetention)
 }
 
 // reclaimSpace removes the records below the log's oldest offset. The caller holds retention.mu.

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/base/changes"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/wire"
 )
@@ -24,8 +25,9 @@ const (
 // shapeCaches holds a cache for each shape that a shard's subscriptions use.
 type shapeCaches struct {
 	budget      *memory.Budget
-	bytes       atomic.Int64 // total size of all caches
-	sharedCount atomic.Int64 // number of caches with several subscriptions; they split the memory limit equally
+	changes     *changes.Source[Name] // the shard's; notified when bytes changes
+	bytes       atomic.Int64          // total size of all caches
+	sharedCount atomic.Int64          // number of caches with several subscriptions; they split the memory limit equally
 
 	mu      sync.Mutex // guards byShape and changes of shapeCache.refCount
 	byShape map[Shape]*shapeCache
@@ -209,4 +211,5 @@ func (c *shapeCache) addBytes(bytes int) {
 	c.size.Add(int64(bytes))
 	c.bytes.Add(int64(bytes))
 	c.parent.bytes.Add(int64(bytes))
+	c.parent.changes.Note()
 }

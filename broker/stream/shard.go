@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"felix.dev/felix/broker/internal/base/changes"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/base/iolock"
 )
@@ -12,8 +13,9 @@ import (
 type Shard struct {
 	cfg Config
 	// writer and store depend on the kind of shard and are constant once it is open.
-	writer writer
-	store  store
+	writer  writer
+	store   store
+	changes *changes.Source[Name] // nil without Config.Changes
 
 	mark           atomic.Uint64              // the committed mark
 	failure        atomic.Pointer[Error]      // set once the log is poisoned
@@ -83,6 +85,8 @@ func Open(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 
 func newShard(cfg Config) *Shard {
 	s := &Shard{cfg: cfg, closing: make(chan struct{}), tail: &tail{limit: cfg.TailBytes, budget: cfg.Memory}}
+	s.changes = cfg.Changes.NewSource(cfg.Name)
+	s.tail.changes, s.shapes.changes = s.changes, s.changes
 	s.shapes.budget, s.keys.shard = cfg.Memory, s
 	s.maxBytes.Store(cfg.MaxBytes)
 	s.compress.Store(cfg.Compress)
@@ -126,6 +130,16 @@ func (s *Shard) writeError() error {
 
 // Mark returns the committed mark, which is the offset after the last readable record.
 func (s *Shard) Mark() uint64 { return s.mark.Load() }
+
+// setMark stores the committed mark of an open shard.
+func (s *Shard) setMark(mark uint64) {
+	s.mark.Store(mark)
+	s.changes.Note()
+}
+
+// NoteChange makes the broker's periodic loops visit the shard. The shard reports its own changes. Its owner calls
+// NoteChange after a change that the shard cannot see, such as the end of a repair.
+func (s *Shard) NoteChange() { s.changes.Note() }
 
 // Written returns the offset after the last written record. It exceeds Mark while writes are waiting to commit.
 func (s *Shard) Written() uint64 { return s.store.writtenEnd() }

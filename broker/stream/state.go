@@ -199,13 +199,13 @@ func runCommand(batch *shardstate.Batch, c *shardstate.Command, in shardstate.In
 // advanceMark sets the committed mark. If batch has state changes, they become visible atomically with the mark.
 func (s *Shard) advanceMark(mark uint64, batch *shardstate.Batch) {
 	if batch == nil || len(batch.Changes()) == 0 {
-		s.mark.Store(mark)
+		s.setMark(mark)
 		return
 	}
 	s.state.mu.Lock()
 	defer s.state.mu.Unlock()
 	s.setState(batch.Finish())
-	s.mark.Store(mark)
+	s.setMark(mark)
 }
 
 func noHistoryError() *Error {

@@ -33,6 +33,7 @@ func (s *Shard) PinState(state *shardstate.State) (unpin func()) {
 func (s *Shard) setState(state *shardstate.State) {
 	s.state.current.Store(state)
 	s.StateMemory().Set(state)
+	s.changes.Note()
 	s.scheduleIDExpiry(idExpiryInterval)
 }
 
@@ -40,6 +41,7 @@ func (s *Shard) setState(state *shardstate.State) {
 func (s *Shard) replaceState(state *shardstate.State) {
 	if s.state.current.Swap(state) != state {
 		s.StateMemory().Replace(state)
+		s.changes.Note()
 		s.scheduleIDExpiry(idExpiryInterval)
 	}
 }

@@ -105,6 +105,7 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 		s.subs.byID = make(map[uint64]*Subscription)
 	}
 	s.subs.byID[o.ID] = sub
+	s.changes.Note()
 	if o.Following != nil {
 		o.Following.subscriptions.Add(1)
 	}
@@ -182,6 +183,7 @@ func (s *Shard) unregister(sub *Subscription) {
 		}
 	}
 	s.subs.mu.Unlock()
+	s.changes.Note()
 	s.blockers.remove(sub)
 }
 

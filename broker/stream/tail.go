@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"weak"
 
+	"felix.dev/felix/broker/internal/base/changes"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
@@ -56,6 +57,8 @@ type chunk struct {
 // the ring, and a commit makes them visible. Subscribers read chunks without a lock. Other encodings are in a
 // shapeCache.
 type tail struct {
+	changes *changes.Source[Name] // the shard's; notified of evictions
+
 	// reusesBuffers requires that no log references the frames, and that each commit ends before the next frame is
 	// staged. It is constant once the shard is open.
 	reusesBuffers bool
@@ -149,6 +152,7 @@ func (t *tail) drop(c *chunk) {
 	c.next.Store(nil)
 	t.allocatedBytes -= int64(len(c.buf))
 	t.uncharge(c)
+	t.changes.Note()
 }
 
 // makeVisible makes the first n bytes of c readable. entries is the number of frames that become readable.

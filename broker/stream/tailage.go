@@ -42,6 +42,7 @@ func (s *Shard) checkTailAge() {
 	r := &s.retention
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.parked.Store(nil)
 	maxAge := time.Duration(r.tailMaxAge.Load())
 	if r.stopped || maxAge == 0 {
 		return
@@ -55,5 +56,5 @@ func (s *Shard) checkTailAge() {
 	if oldest, ok := s.tail.oldest(); ok && offset > oldest {
 		s.expireBefore(min(offset, mark))
 	}
-	r.schedule(min(max(wait, minRetentionWait), maxRetentionWait), s.checkTailAge)
+	s.scheduleAgeCheck(parkedCheck{empty: !ok, mark: mark}, wait, maxAge, s.checkTailAge)
 }

@@ -97,6 +97,7 @@ func (s *Shard) IndexTimestamps(ctx context.Context, pace func(bytes int, urgent
 	}
 	if t.failed = err != nil; t.failed {
 		t.retryAt = time.Now().Add(indexRetryDelay)
+		time.AfterFunc(indexRetryDelay, s.changes.Note)
 		return false, err
 	}
 	if !unfinished {

@@ -54,6 +54,7 @@ func (s *Shard) SearchTimestamp(ctx context.Context, millis int64) (wire.Timesta
 		}
 		if time.Since(began) >= searchTurn {
 			s.times.urgent.Store(true)
+			s.changes.Note()
 			return wire.TimestampMatch{Pending: true}, nil
 		}
 	}

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"time"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/internal/state/cache"
@@ -15,6 +16,16 @@ type cacheDirectory interface {
 	Cache(stream.Name) (*stream.Stream, error)
 	CacheShardBytes(*stream.Stream) (int64, error)
 	CacheShards(yield func(*stream.Shard) bool)
+}
+
+// dueCacheShards skips idle shards if the directory can. Other implementations of server.CacheDirectory cannot.
+func dueCacheShards(d cacheDirectory) cache.Shards {
+	if changed, ok := d.(interface {
+		VisitCacheShards(func(*stream.Shard) time.Time)
+	}); ok {
+		return changed.VisitCacheShards
+	}
+	return cache.EveryShard(d.CacheShards)
 }
 
 var (

@@ -119,10 +119,10 @@ func (s *Service) inheritAllKafkaOffsets(ctx context.Context) {
 		}
 	}
 	var grown []*stream.Stream
-	for st := range s.existingStreams {
-		if len(st.History) > 0 {
-			grown = append(grown, st)
-		}
+	if directory, ok := s.Directory.(interface {
+		Grown(func(*stream.Stream) bool)
+	}); ok {
+		grown = slices.Collect(directory.Grown)
 	}
 	for _, st := range grown {
 		for i, place := range st.Places() {

@@ -106,7 +106,7 @@ func New(cfg *Config) *Service {
 		s.tasks.Go(func() { s.levelReplicas(ctx, l) })
 	}
 	if caches := s.cacheDirectory(); caches != nil {
-		s.tasks.Go(func() { s.caches.Run(ctx, caches.CacheShards) })
+		s.tasks.Go(func() { s.caches.Run(ctx, dueCacheShards(caches)) })
 	}
 	return s
 }

@@ -10,6 +10,7 @@ import (
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/internal/brokertest"
+	"felix.dev/felix/broker/internal/ops/nodeinfo"
 	"felix.dev/felix/broker/internal/ops/parts"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
@@ -74,8 +75,8 @@ func (s *loadSite) measure() loadMeasures {
 		}
 	}
 	if s.entry == s.leader {
-		sample, _ := parts.Of(s.leader.Broker()).Measure()
-		shards := sample.Shards
+		p := parts.Of(s.leader.Broker())
+		shards := nodeinfo.NewMeter(p.Env.Volume, p.Env.DataDir, p.Streams, p.Env.Memory).Measure().Shards
 		for i := range shards {
 			m["rebalancer ingress"] += float64(shards[i].Published)
 			m["rebalancer egress"] += float64(shards[i].Delivered)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/changes"
 	"felix.dev/felix/broker/internal/lifecycle/datadir"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/seglog"
@@ -23,6 +24,7 @@ type Health struct {
 
 	metrics *metrics.Metrics
 	reserve *datadir.Reserve
+	changes *changes.Source[stream.Name] // notified when a problem begins or the log shrinks
 	failure atomic.Pointer[writeFailure] // the current write failure; nil if the last write succeeded
 
 	mu                sync.Mutex
@@ -53,6 +55,7 @@ func (h *Health) WriteSucceeded() {
 
 // WriteFailed records a failed write that left the log unchanged.
 func (h *Health) WriteFailed(err error) {
+	defer h.changes.Note()
 	r := h.failure.Load()
 	if r != nil && writeErrorKind(r.err) == writeErrorKind(err) {
 		r.last.Store(int64(time.Since(r.since)))
@@ -118,6 +121,7 @@ func (h *Health) recordCorruption(err error, closed bool) {
 	}
 	h.mu.Unlock()
 	if first {
+		h.changes.Note()
 		h.Log.Error("acknowledged records are corrupt", slog.Any("error", err))
 	}
 }
@@ -156,7 +160,10 @@ func (h *Health) corruption() *Problem {
 // OpenLog opens a segment log and records the outcome of its recovery. A corrupt log is opened read-only.
 func (h *Health) OpenLog(cfg seglog.Config) (*seglog.Log, error) {
 	cfg.Synced = func(took time.Duration, _ error) { h.metrics.Log.Sync.Observe(took.Seconds()) }
-	cfg.Trimmed = func(segments int) { h.metrics.Log.Trimmed.Add(float64(segments)) }
+	cfg.Trimmed = func(segments int) {
+		h.metrics.Log.Trimmed.Add(float64(segments))
+		h.changes.Note()
+	}
 	cfg.Evicting = func(oldest uint64) {
 		h.metrics.Log.Evictions.Inc()
 		h.Log.Warn("the size limit is removing the oldest keys of a compacted stream; raise the limit, or check that compaction has not stalled", slog.Uint64("oldest", oldest))

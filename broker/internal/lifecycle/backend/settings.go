@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/base/changes"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/base/notify"
 	"felix.dev/felix/broker/internal/base/readcache"
@@ -37,6 +38,8 @@ type Env struct {
 	Memory        *memory.Budget
 	StateMemory   *statemem.Pool
 	ReadCache     *readcache.Cache
+	// Changes receives the name of each stream that periodic loops must visit.
+	Changes *changes.Feed[stream.Name]
 	// CompactionDue wakes the cleaner. Its capacity is 1.
 	CompactionDue chan struct{}
 	// RedirectTime is the longest time over which a former leader redirects its subscribers.
@@ -60,7 +63,10 @@ type Env struct {
 
 // NewHealth returns the health tracker for a shard.
 func (env *Env) NewHealth(e *catalog.Entry, shard int) *Health {
-	return &Health{Log: env.Log.With(slog.String("stream", e.Spec.Name.String()), slog.Int("shard", shard)), metrics: env.Metrics, reserve: env.Reserve}
+	return &Health{
+		Log: env.Log.With(slog.String("stream", e.Spec.Name.String()), slog.Int("shard", shard)), metrics: env.Metrics, reserve: env.Reserve,
+		changes: env.Changes.NewSource(stream.Name(e.Spec.Name)),
+	}
 }
 
 // NewAccount returns an account for the state of one shard of a stream.
@@ -73,7 +79,7 @@ func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 	spec = new(spec.WithLogSettings())
 	cfg := env.Shard
 	cfg.Name, cfg.Shard, cfg.Clock, cfg.Memory = stream.Name(spec.Name), uint32(shard), env.Clock, env.Memory
-	cfg.StateMemory = env.NewAccount(spec.Name)
+	cfg.StateMemory, cfg.Changes = env.NewAccount(spec.Name), env.Changes
 	if !spec.Name.IsCache() { // a cache needs no check, because creating it already required this format version
 		cfg.StateEnabled = func() bool { return env.Capabilities.Require(capability.ShardState) == nil }
 	}
@@ -106,14 +112,18 @@ func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 // LogConfig returns the configuration of a shard's log.
 func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	spec := new(e.Spec.WithLogSettings())
+	changed := env.Changes.NewSource(stream.Name(spec.Name))
 	cfg := seglog.Config{
 		FS: env.FS, Dir: datadir.ShardDir(env.DataDir, e, i), SegmentBytes: env.SegmentBytes, Prefill: true,
 		First: e.NewLogOffset(i), Log: env.Log, Background: env.Background, NoteTimestamps: env.IndexesTimestamps,
 		MayPunch: func() bool { return env.Capabilities.Enabled(capability.PartialSegments) },
 
-		ReserveKeyIndexer: env.reserveKeyIndexer,
 		ReadCache:         env.ReadCache,
-		CompactionDue:     func() { sleep.Wake(env.CompactionDue) },
+		ReserveKeyIndexer: func(bytes int64) (func(), bool) { return env.reserveKeyIndexer(bytes, changed) },
+		CompactionDue: func() {
+			changed.Note()
+			sleep.Wake(env.CompactionDue)
+		},
 	}
 	if cfg.First != e.FirstOffsets[i] {
 		// An existing log may have been created at a different first offset, so accept two more values. Release
@@ -141,13 +151,17 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	return cfg, nil
 }
 
-// reserveKeyIndexer lets a log build its key index unless the disk is full or memory is short.
-func (env *Env) reserveKeyIndexer(bytes int64) (release func(), ok bool) {
+// reserveKeyIndexer lets a log build its key index unless the disk is full or memory is short. It reports the end of
+// the work as a change, because the size of the index is a metric.
+func (env *Env) reserveKeyIndexer(bytes int64, changed *changes.Source[stream.Name]) (release func(), ok bool) {
 	if env.Reserve.Full() || env.Memory.Exhausted() {
 		return nil, false
 	}
 	env.Memory.Charge(memory.Egress, bytes)
-	return func() { env.Memory.Release(memory.Egress, bytes) }, true
+	return func() {
+		env.Memory.Release(memory.Egress, bytes)
+		changed.Note()
+	}, true
 }
 
 // CopyConfig is like LogConfig, but for a replica or a copy of a moving shard. Such a log syncs and trims only on

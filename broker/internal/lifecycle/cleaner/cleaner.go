@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
@@ -56,10 +54,13 @@ type Config struct {
 type cleaner struct {
 	Config
 
-	finder GroupFinder
-	shards map[*backend.Shard]*shard
-	groups map[string]*streamGroups // by incarnation
-	round  uint64
+	finder  GroupFinder
+	cursor  *registry.Cursor
+	traffic *registry.Total[traffic]
+	shards  map[*backend.Shard]*shard
+	streams map[catalog.Name][]*shard // the values of shards, by stream
+	due     map[*shard]bool           // the shards that await a visit
+	groups  map[string]*streamGroups  // by incarnation
 	// dirtyBytes is the size of the uncompacted records of all shards, except those that a minimum lag is known to protect.
 	dirtyBytes int64
 
@@ -74,7 +75,9 @@ type shard struct {
 	name        catalog.Name
 	incarnation string
 	index       int
-	round       uint64 // the last round that found the shard
+
+	summedBytes int64 // the shard's part of cleaner.dirtyBytes
+	restsUntil  int64 // the result of nextDecision in the last visit
 
 	extent    extent
 	changedAt time.Time // when the committed mark was last seen to change
@@ -108,7 +111,10 @@ func (s *shard) subject() string { return fmt.Sprintf("%s shard %d", s.name, s.i
 // Run compacts the shards of the streams that enable it, until ctx ends.
 func Run(ctx context.Context, cfg Config, finder GroupFinder) {
 	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
-	c := &cleaner{Config: cfg, finder: finder, shards: map[*backend.Shard]*shard{}, groups: map[string]*streamGroups{}}
+	c := &cleaner{
+		Config: cfg, finder: finder, cursor: cfg.Streams.NewCursor(), traffic: registry.NewTotal(cfg.Streams, measureTraffic),
+		shards: map[*backend.Shard]*shard{}, streams: map[catalog.Name][]*shard{}, due: map[*shard]bool{}, groups: map[string]*streamGroups{},
+	}
 	for sleep.UntilWoken(ctx, c.Interval, c.CompactionDue) == nil {
 		for unfinished := true; unfinished || c.missedWake; {
 			unfinished, c.missedWake = false, false
@@ -119,42 +125,6 @@ func Run(ctx context.Context, cfg Config, finder GroupFinder) {
 	}
 }
 
-// findShards returns the local shards that enable compaction or must catch up, and forgets all others.
-func (c *cleaner) findShards() (found []*shard) {
-	c.round++
-	c.dirtyBytes = 0
-	for st := range c.Streams.All() {
-		for i, k := range st.LocalShards() {
-			if k.Segments == nil || !st.Entry.Spec.Compaction.Enabled && !mustCatchUp(k) {
-				continue
-			}
-			s := c.shards[k]
-			if s == nil {
-				s = &shard{Shard: k, name: st.Entry.Spec.Name, incarnation: st.Entry.Incarnation, index: i}
-				old := k.Cleaning().Status() // an earlier stall or pause does not apply to a reopened log or new settings
-				s.status = compaction.Status{Passes: old.Passes, LastPass: old.LastPass, RemovedBytes: old.RemovedBytes}
-				c.shards[k] = s
-			}
-			s.round, found = c.round, append(found, s)
-			c.dirtyBytes += s.releasableBytes()
-			if known := c.groups[s.incarnation]; known != nil {
-				known.round = c.round
-			}
-		}
-	}
-	maps.DeleteFunc(c.groups, func(_ string, known *streamGroups) bool { return known.round != c.round })
-	for k, s := range c.shards {
-		if s.round != c.round {
-			c.report(s, pauseDisabled)
-			delete(c.shards, k)
-		}
-	}
-	slices.SortFunc(found, func(a, b *shard) int {
-		return cmp.Or(cmp.Compare(a.incarnation, b.incarnation), cmp.Compare(a.index, b.index))
-	})
-	return found
-}
-
 // mustCatchUp reports whether k is a leader that may have values whose tombstones other replicas have removed. It serves
 // no old offsets until it has removed those values, so it does that even if compaction has since been disabled.
 func mustCatchUp(k *backend.Shard) bool {
@@ -163,13 +133,18 @@ func mustCatchUp(k *backend.Shard) bool {
 
 // visit runs at most one decision and one pass. It reports whether another pass should follow immediately.
 func (c *cleaner) visit(ctx context.Context, s *shard) (unfinished bool) {
+	if !c.due[s] { // visitUrgent has visited or forgotten the shard
+		return false
+	}
+	delete(c.due, s)
 	c.observeRole(s)
 	if s.observe(); time.Now().Before(s.retryAt) {
 		c.applySizeLimit(s)
+		c.cursor.Revisit(s.name)
 		return false
 	}
 	c.forgetDeletedGroups(s)
-	s.waitsFor = ""
+	s.waitsFor, s.restsUntil = "", forever
 	before := s.extent.marks
 	settings, err := c.settings(s)
 	if err == nil && settings.Enabled && s.settled() {
@@ -178,11 +153,13 @@ func (c *cleaner) visit(ctx context.Context, s *shard) (unfinished bool) {
 	if err == nil && !s.settled() {
 		c.applySizeLimit(s) // the records that have passed the minimum lag must not count twice after the pass
 		err = c.clean(ctx, s)
+		s.restsUntil = 0 // the next decision depends on the pass
 		s.observe()
 	}
 	if ctx.Err() == nil {
 		c.report(s, err)
 	}
+	c.reschedule(s, err)
 	return err == nil && s.extent.marks != before && !s.settled()
 }
 
@@ -278,5 +255,8 @@ func (c *cleaner) report(s *shard, err error) {
 		c.Background.Report(background.Compaction, s.subject(), nil)
 	}
 	c.applySizeLimit(s)
-	s.Cleaning().SetStatus(s.status)
+	if s.status != s.Cleaning().Status() {
+		s.Cleaning().SetStatus(s.status)
+		s.NoteChange()
+	}
 }

@@ -34,6 +34,7 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	if !s.Leads() {
 		return nil
 	}
+	s.restsUntil = 0
 	state := s.Tables()
 	current := state.Compaction()
 	policy, err := c.prepare(ctx, s, settings, state)
@@ -58,6 +59,9 @@ func (c *cleaner) decide(ctx context.Context, s *shard, settings catalog.Compact
 	}
 	if !changed {
 		s.limit.decided = decidedLimit
+		if !c.isFull(s) {
+			s.restsUntil = nextDecision(current, &s.measured, policy, settings)
+		}
 		return nil
 	}
 	if confirmed, err := c.confirmSettings(ctx, s); err != nil || confirmed != settings || policy.Checked == nil && c.awaitsCheck(s) {
@@ -113,10 +117,16 @@ func (c *cleaner) policy(s *shard, settings catalog.Compaction) compaction.Polic
 	if settings.MaxLag > 0 { // needs no guarded clock, because an early pass still respects the minimum lag
 		p.OverdueMicros = s.Now().Add(-settings.MaxLag).UnixMicro()
 	}
-	if r.KeepAll && s.Segments.Stats().Bytes > r.MaxBytes { // tombstones can keep a full shard from becoming quiet
+	if c.isFull(s) { // tombstones can keep a full shard from becoming quiet
 		p.OverdueMicros = max(p.OverdueMicros, s.Now().Add(-settings.MinLag).Add(-quietIntervals*c.Interval).UnixMicro())
 	}
 	return p
+}
+
+// isFull reports whether the shard's size limit rejects new records.
+func (c *cleaner) isFull(s *shard) bool {
+	r := c.retention(s)
+	return r.KeepAll && s.Segments.Stats().Bytes > r.MaxBytes
 }
 
 // measure updates s.measured. It reads nothing unless the log has changed or a record has passed the minimum lag.

@@ -77,7 +77,6 @@ func storedPositions(state *shardstate.State) (positions []groupPosition) {
 type streamGroups struct {
 	ids       map[groupID]bool
 	refreshAt time.Time
-	round     uint64 // the last round that found a shard of the stream
 }
 
 // refreshStreamGroups returns the groups of a stream, or nil if it has only one shard. While a shard is unavailable, the
@@ -88,7 +87,7 @@ func (c *cleaner) refreshStreamGroups(ctx context.Context, e *catalog.Entry) map
 	}
 	known := c.groups[e.Incarnation]
 	if known == nil {
-		known = &streamGroups{ids: map[groupID]bool{{}: true}, round: c.round}
+		known = &streamGroups{ids: map[groupID]bool{{}: true}}
 		c.groups[e.Incarnation] = known
 	}
 	if time.Now().Before(known.refreshAt) {

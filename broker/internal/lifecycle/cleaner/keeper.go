@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"time"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/internal/base/compaction"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/base/background"
 	"felix.dev/felix/internal/base/sleep"
@@ -35,10 +37,18 @@ type ValueFinder interface {
 type keeper struct {
 	Config
 
-	finder ValueFinder
-	shards map[*backend.Shard]*keptShard
-	// surveys has, by incarnation and shard, what is known of the streams in shards.
+	finder  ValueFinder
+	cursor  *registry.Cursor
+	traffic *registry.Total[traffic]
+	led     map[catalog.Name]*keptStream
+	// surveys has, by incarnation and shard, what is known of the streams in led.
 	surveys map[string]map[uint32]compaction.Survey
+}
+
+// keptStream is a stream whose tombstones this broker reviews.
+type keptStream struct {
+	incarnation string
+	shards      map[*backend.Shard]*keptShard
 }
 
 // keptShard is what the keeper remembers of a shard that this broker leads.
@@ -60,41 +70,75 @@ func (c *Config) checksTombstones(e *catalog.Entry) bool {
 // that an unavailable shard delays no compaction and never counts as a stall, which would let size limits evict keys.
 func KeepTombstones(ctx context.Context, cfg Config, finder ValueFinder) {
 	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
-	k := &keeper{Config: cfg, finder: finder, surveys: map[string]map[uint32]compaction.Survey{}}
+	k := &keeper{
+		Config: cfg, finder: finder, cursor: cfg.Streams.NewCursor(), traffic: registry.NewTotal(cfg.Streams, measureTraffic),
+		led: map[catalog.Name]*keptStream{}, surveys: map[string]map[uint32]compaction.Survey{},
+	}
 	for sleep.For(ctx, k.Interval) == nil {
-		k.visitAll(ctx)
+		for name, st := range k.cursor.Changed(maps.Keys(k.led)) {
+			k.visitStream(ctx, name, st)
+		}
 	}
 }
 
-func (k *keeper) visitAll(ctx context.Context) {
-	led := map[*backend.Shard]*keptShard{}
-	known := k.surveys
-	k.surveys = map[string]map[uint32]compaction.Survey{}
-	for st := range k.Streams.All() {
-		e := st.Entry
-		if !e.Spec.Compaction.Enabled || e.Deleting || e.Restore.Pending || e.Mirror.Standby || !k.checksTombstones(e) {
-			continue
-		}
-		for i, s := range st.LocalShards() {
-			if s.Segments == nil || !s.Leads() {
-				continue
-			}
-			if led[s] = k.shards[s]; led[s] == nil {
-				led[s] = &keptShard{Shard: s, index: uint32(i), subject: fmt.Sprintf("tombstones of %s shard %d", e.Spec.Name, i)}
-			}
-			if known[e.Incarnation] == nil {
-				known[e.Incarnation] = map[uint32]compaction.Survey{}
-			}
-			k.surveys[e.Incarnation] = known[e.Incarnation]
-			k.visit(ctx, e, led[s])
+// visitStream visits the shards that this broker leads, and forgets all others. st is nil if the stream was deleted.
+func (k *keeper) visitStream(ctx context.Context, name catalog.Name, st *registry.Stream) {
+	former, current := cmp.Or(k.led[name], &keptStream{}), &keptStream{}
+	if st != nil && mayKeepTombstones(st.Entry) {
+		if k.checksTombstones(st.Entry) {
+			current = k.visitShards(ctx, st, former)
+		} else { // the stream does not change when the format version is finalized
+			k.cursor.Revisit(name)
 		}
 	}
-	for s, old := range k.shards {
-		if led[s] == nil {
+	for s, old := range former.shards {
+		if current.shards[s] == nil {
 			k.Background.Forget(old.subject)
 		}
 	}
-	k.shards = led
+	if len(current.shards) == 0 || current.incarnation != former.incarnation {
+		delete(k.surveys, former.incarnation)
+	}
+	if len(current.shards) == 0 {
+		delete(k.led, name)
+	} else {
+		k.led[name] = current
+	}
+}
+
+func mayKeepTombstones(e *catalog.Entry) bool {
+	writable := !e.Deleting && !e.Restore.Pending && !e.Mirror.Standby
+	return writable && e.Spec.Compaction.Enabled && e.Layout().KeysSpanShards()
+}
+
+func (k *keeper) visitShards(ctx context.Context, st *registry.Stream, former *keptStream) *keptStream {
+	e := st.Entry
+	current := &keptStream{incarnation: e.Incarnation, shards: map[*backend.Shard]*keptShard{}}
+	for i, s := range st.LocalShards() {
+		if s.Segments == nil || !s.Leads() {
+			continue
+		}
+		kept := former.shards[s]
+		if kept == nil {
+			kept = &keptShard{Shard: s, index: uint32(i), subject: fmt.Sprintf("tombstones of %s shard %d", e.Spec.Name, i)}
+		}
+		current.shards[s] = kept
+		if k.surveys[e.Incarnation] == nil {
+			k.surveys[e.Incarnation] = map[uint32]compaction.Survey{}
+		}
+		k.visit(ctx, e, kept)
+		if _, due := kept.reviewEnd(s.Tables()); due || !kept.failingSince.IsZero() {
+			k.cursor.Revisit(e.Spec.Name)
+		}
+	}
+	return current
+}
+
+// reviewEnd returns the offset below which a review covers tombstones, and reports whether there are any to review.
+func (s *keptShard) reviewEnd(state *shardstate.State) (cleaned uint64, due bool) {
+	kept := state.Kept()
+	cleaned = min(s.Segments.CompactionMarks().Cleaned, state.Compaction().Before, s.Mark())
+	return cleaned, len(kept.Ranges) > 0 || kept.Checked < cleaned
 }
 
 // visit reviews a shard's tombstones if that is due.
@@ -119,8 +163,8 @@ func (k *keeper) visit(ctx context.Context, e *catalog.Entry, s *keptShard) {
 func (k *keeper) review(ctx context.Context, e *catalog.Entry, s *keptShard) error {
 	state := s.Tables()
 	old, decided := state.Kept(), state.Compaction()
-	cleaned := min(s.Segments.CompactionMarks().Cleaned, decided.Before, s.Mark())
-	if len(old.Ranges) == 0 && old.Checked >= cleaned {
+	cleaned, due := s.reviewEnd(state)
+	if !due {
 		return nil
 	}
 	// The catalog describes a write before it is stored, so this layout covers all values that precede the tombstones.

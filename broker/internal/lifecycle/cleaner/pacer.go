@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/internal/base/sleep"
 )
 
@@ -25,12 +26,16 @@ type traffic struct {
 	compactedBytes int64
 }
 
-func (c *Config) measureTraffic() (t traffic) {
-	for st := range c.Streams.All() {
-		for _, k := range st.LocalShards() {
-			if t.offsets += k.Mark(); k.Segments != nil && st.Entry.Spec.Compaction.Enabled {
-				t.compactedBytes += k.Segments.Stats().Bytes
-			}
+// Plus implements registry.Summand.
+func (t traffic) Plus(u traffic, sign int64) traffic {
+	return traffic{t.offsets + u.offsets*uint64(sign), t.compactedBytes + u.compactedBytes*sign}
+}
+
+func measureTraffic(st *registry.Stream) (t traffic) {
+	for _, k := range st.LocalShards() {
+		t.offsets += k.Mark()
+		if k.Segments != nil && st.Entry.Spec.Compaction.Enabled {
+			t.compactedBytes += k.Segments.Stats().Bytes
 		}
 	}
 	return t

@@ -82,7 +82,7 @@ func (c *cleaner) clean(ctx context.Context, s *shard) error {
 // throttle returns a callback that slows a pass down, and ends it if it must not continue. The pass also calls it before
 // it replaces a segment.
 func (c *cleaner) throttle(s *shard) func(context.Context, int) error {
-	p := newPacer(c.measureTraffic)
+	p := newPacer(c.traffic.Sum)
 	return func(ctx context.Context, bytes int) error {
 		s.Cleaning().NoteProgress()
 		if err := p.wait(ctx, bytes); err != nil {

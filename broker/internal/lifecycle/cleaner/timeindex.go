@@ -6,33 +6,41 @@ import (
 	"log/slog"
 
 	"felix.dev/felix/broker/internal/lifecycle/backend"
+	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/base/sleep"
 )
 
+type indexer struct {
+	cursor  *registry.Cursor
+	urgent  *registry.Selection // the streams with a shard whose index a search needs
+	traffic *registry.Total[traffic]
+}
+
 // IndexTimestamps maintains the time indexes of all local logs, including those of followers, until ctx ends. It is
 // separate from Run, in which one pass can take minutes.
 func IndexTimestamps(ctx context.Context, cfg Config) {
-	c := &cleaner{Config: cfg}
+	x := &indexer{cursor: cfg.Streams.NewCursor(), urgent: cfg.Streams.Select(hasUrgentIndex), traffic: registry.NewTotal(cfg.Streams, measureTraffic)}
 	for sleep.For(ctx, defaultInterval) == nil {
 		for unfinished := true; unfinished; {
-			unfinished = c.indexShards(ctx)
+			unfinished = x.indexShards(ctx)
 		}
 	}
 }
 
-// indexShards gives each shard one turn, and reports whether any needs another. Shards that a search needs get a
-// further turn after each long one.
-func (c *cleaner) indexShards(ctx context.Context) (unfinished bool) {
-	var shards []*backend.Shard
-	for st := range c.Streams.All() {
-		for _, k := range st.LocalShards() {
-			if k.Segments != nil {
-				shards = append(shards, k)
-			}
+func hasUrgentIndex(st *registry.Stream) bool {
+	for _, k := range st.LocalShards() {
+		if k.TimeIndexUrgent() {
+			return true
 		}
 	}
-	p := newPacer(c.measureTraffic)
+	return false
+}
+
+// indexShards gives each changed shard one turn, and reports whether any needs another. Shards that a search needs get a
+// further turn after each long one.
+func (x *indexer) indexShards(ctx context.Context) (unfinished bool) {
+	p := newPacer(x.traffic.Sum)
 	pace := func(bytes int, urgent bool) error {
 		if urgent {
 			p.rests = shortRests
@@ -40,7 +48,7 @@ func (c *cleaner) indexShards(ctx context.Context) (unfinished bool) {
 		return p.wait(ctx, bytes)
 	}
 	turn := func(k *backend.Shard) bool {
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || k.Segments == nil {
 			return false
 		}
 		more, err := k.IndexTimestamps(ctx, pace)
@@ -50,16 +58,27 @@ func (c *cleaner) indexShards(ctx context.Context) (unfinished bool) {
 		}
 		return more
 	}
-	for _, k := range shards {
-		if !turn(k) {
+	for name, st := range x.cursor.Changed(nil) {
+		if st == nil {
 			continue
 		}
-		unfinished = true
-		for _, searched := range shards {
-			if searched.TimeIndexUrgent() {
-				turn(searched)
+		for _, k := range st.LocalShards() {
+			if turn(k) {
+				unfinished = true
+				x.cursor.Revisit(name)
+				x.indexUrgentShards(turn)
 			}
 		}
 	}
 	return unfinished && ctx.Err() == nil
+}
+
+func (x *indexer) indexUrgentShards(turn func(*backend.Shard) (more bool)) {
+	for _, st := range x.urgent.Streams() {
+		for _, k := range st.LocalShards() {
+			if k.TimeIndexUrgent() {
+				turn(k)
+			}
+		}
+	}
 }

@@ -44,7 +44,7 @@ type tombstone struct {
 
 func (t *tombstoneSearch) run(ctx context.Context) error {
 	defer t.clearBatch()
-	p := newPacer(t.keeper.measureTraffic)
+	p := newPacer(t.keeper.traffic.Sum)
 	for _, span := range t.review.Spans {
 		o := stream.ReadOptions{From: span.From, End: span.To, MaxRecords: searchReadRecords, MaxBytes: searchReadBytes}
 		for o.From < o.End && !t.review.Full() {

@@ -1,6 +1,8 @@
 package registry
 
 import (
+	"time"
+
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/lifecycle/sizelimit"
 	"felix.dev/felix/broker/stream"
@@ -31,6 +33,21 @@ func (r *Registry) CacheShards(yield func(*stream.Shard) bool) {
 		for _, shard := range s.LocalShards() {
 			if !yield(shard.Shard) {
 				return
+			}
+		}
+	}
+}
+
+// VisitCacheShards is like CacheShards, but omits the caches that have not changed and are not due. visit returns the time
+// of the shard's next visit, or the zero time if only a change requires one. Calls must not overlap.
+func (r *Registry) VisitCacheShards(visit func(*stream.Shard) time.Time) {
+	for name, s := range r.cacheCursor.Changed(nil) {
+		if !name.IsCache() || s == nil || s.serving == nil {
+			continue
+		}
+		for _, shard := range s.LocalShards() {
+			if at := visit(shard.Shard); !at.IsZero() {
+				r.cacheCursor.RevisitAt(name, at)
 			}
 		}
 	}

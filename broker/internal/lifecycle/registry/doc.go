@@ -7,5 +7,8 @@
 // concurrently, serializes the reconciles of each name, and retries failures. An idle stream has no goroutine or timer,
 // and lookups take no lock.
 //
+// Periodic loops do not visit idle streams either. A [Cursor] yields the streams that have changed or are due. A
+// [Selection] and a [Total] use one to maintain a subset of the streams, and a sum over them.
+//
 // Requests for a stream that cannot be served fail with the cause. Other streams are unaffected.
 package registry

@@ -31,3 +31,13 @@ func (r *Registry) Existing(yield func(*stream.Stream) bool) {
 		}
 	}
 }
+
+// Grown yields, in no particular order, the served streams to which shards were added. It visits no others.
+func (r *Registry) Grown(yield func(*stream.Stream) bool) {
+	for _, v := range r.grown.Range {
+		s, _ := v.(*Stream)
+		if s.serving != nil && !s.Entry.Spec.Name.IsCache() && !yield(s.serving) {
+			return
+		}
+	}
+}

@@ -26,6 +26,7 @@ var errRestoring = &stream.Error{
 
 // reconcile opens, updates, seals or removes one stream so that it matches its entry in the metadata store.
 func (r *Registry) reconcile(name catalog.Name) error {
+	defer r.cfg.Changes.Note(stream.Name(name))
 	desired, current := r.cfg.Store.Lookup(name), r.Get(name)
 	if current != nil && (desired == nil || desired.Incarnation != current.Entry.Incarnation) {
 		r.remove(current)
@@ -88,10 +89,18 @@ func (r *Registry) publish(previous, next *Stream) {
 	if r.cfg.Cluster != nil {
 		r.byIncarnation.Store(next.Entry.Incarnation, next)
 	}
-	if name := next.Entry.Spec.Name; name.IsCache() {
+	name := next.Entry.Spec.Name
+	if name.IsCache() {
 		r.caches.Store(name, next)
 	}
-	r.byName.Store(next.Entry.Spec.Name, next)
+	if len(next.Entry.ShardHistory) > 0 {
+		r.grown.Store(name, next)
+	}
+	r.byName.Store(name, next)
+	if previous == nil {
+		r.names.add(name)
+	}
+	r.cfg.Changes.Note(stream.Name(name)) // the reconcile may yet wait for a disk
 	if previous == nil || previous.serving != next.serving || previous.Entry != next.Entry {
 		r.generation.Add(1)
 	}
@@ -103,7 +112,10 @@ func (r *Registry) publish(previous, next *Stream) {
 func (r *Registry) remove(s *Stream) {
 	e := s.Entry
 	r.caches.Delete(e.Spec.Name)
+	r.grown.Delete(e.Spec.Name)
 	r.byName.Delete(e.Spec.Name)
+	r.names.remove(e.Spec.Name)
+	r.cfg.Changes.Note(stream.Name(e.Spec.Name))
 	r.generation.Add(1)
 	if r.cfg.Cluster != nil {
 		r.byIncarnation.Delete(e.Incarnation)

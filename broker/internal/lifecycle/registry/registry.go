@@ -1,22 +1,26 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/internal/base/changes"
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/base/notify"
 	"felix.dev/felix/broker/internal/base/sharedcall"
 	"felix.dev/felix/broker/internal/lifecycle/backend"
 	"felix.dev/felix/broker/internal/lifecycle/metadata"
 	"felix.dev/felix/broker/route"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/base/iolock"
 )
@@ -44,7 +48,11 @@ type Config struct {
 	Memory *memory.Budget
 	// Routes is notified by the backends and the registry when the route of a shard may have changed.
 	Routes *notify.Signal
-	Log    *slog.Logger
+	// Changes receives the changes of streams from their shards, the backends and the registry. It may be nil.
+	Changes *changes.Feed[stream.Name]
+	// Now returns the time by which the broker timestamps records. It defaults to time.Now.
+	Now func() time.Time
+	Log *slog.Logger
 }
 
 // Cluster connects a registry to the other brokers.
@@ -68,7 +76,11 @@ type Registry struct {
 
 	byName        sync.Map // catalog.Name to *Stream
 	caches        sync.Map // the subset of byName that contains caches
+	grown         sync.Map // the subset of byName to which shards were added
 	byIncarnation sync.Map // incarnation to *Stream; filled only in a cluster
+	names         nameIndex
+	visits        atomic.Uint64
+	cacheCursor   *Cursor
 	generation    atomic.Uint64
 	watchers      streamWatchers
 	catchUps      *sharedcall.Group
@@ -83,9 +95,14 @@ type Registry struct {
 
 // New returns an empty Registry.
 func New(cfg Config) *Registry {
+	cfg.Changes = cmp.Or(cfg.Changes, &changes.Feed[stream.Name]{})
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
 	r := &Registry{cfg: cfg, started: make(chan struct{}), catchUps: sharedcall.New()}
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.queue = newQueue(r.reconcile)
+	r.cacheCursor = r.NewCursor()
 	return r
 }
 

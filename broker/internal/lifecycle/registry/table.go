@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"cmp"
 	"iter"
 	"slices"
 	"time"
@@ -21,10 +20,18 @@ func (r *Registry) Get(name catalog.Name) *Stream {
 	return s
 }
 
-// All yields the streams in no particular order.
+// ByIncarnation returns a stream, or nil if there is none. Outside a cluster it always returns nil.
+func (r *Registry) ByIncarnation(incarnation string) *Stream {
+	v, _ := r.byIncarnation.Load(incarnation)
+	s, _ := v.(*Stream)
+	return s
+}
+
+// All yields the streams in no particular order. Periodic loops use a Cursor instead.
 func (r *Registry) All() iter.Seq[*Stream] {
 	return func(yield func(*Stream) bool) {
 		for _, v := range r.byName.Range {
+			r.visits.Add(1)
 			if s, ok := v.(*Stream); ok && !yield(s) {
 				return
 			}
@@ -34,10 +41,7 @@ func (r *Registry) All() iter.Seq[*Stream] {
 
 // List returns the streams ordered by name.
 func (r *Registry) List() []*Stream {
-	return slices.SortedFunc(r.All(), func(a, b *Stream) int {
-		x, y := a.Entry.Spec.Name, b.Entry.Spec.Name
-		return cmp.Or(cmp.Compare(x.Tenant, y.Tenant), cmp.Compare(x.Namespace, y.Namespace), cmp.Compare(x.Stream, y.Stream))
-	})
+	return slices.SortedFunc(r.All(), func(a, b *Stream) int { return compareNames(a.Entry.Spec.Name, b.Entry.Spec.Name) })
 }
 
 // Stream implements server.Directory.
@@ -88,9 +92,8 @@ func (r *Registry) Watch(name stream.Name, changed func(*stream.Stream)) (stop f
 
 // Status returns the status of the shard that key identifies. Outside a cluster it reports every shard as gone.
 func (r *Registry) Status(key route.Key) backend.Status {
-	v, _ := r.byIncarnation.Load(key.Incarnation)
-	s, ok := v.(*Stream)
-	if !ok || key.Shard >= s.Entry.Spec.Shards {
+	s := r.ByIncarnation(key.Incarnation)
+	if s == nil || key.Shard >= s.Entry.Spec.Shards {
 		return backend.Status{Route: route.State{Gone: true}}
 	}
 	return s.backend.Status(int(key.Shard))

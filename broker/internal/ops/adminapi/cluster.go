@@ -15,8 +15,9 @@ import (
 // Cluster implements admin.Cluster for a cluster member.
 type Cluster struct {
 	Cluster *cluster.Cluster
-	// Problems returns the current problems. Only ClusterStatus requires it.
+	// Problems returns the current problems. Only ClusterStatus requires it and Facts.
 	Problems func() problem.List
+	Facts    *ClusterFacts
 }
 
 // Cordon starts moving a broker's sole durable copies to other brokers.
@@ -73,8 +74,9 @@ func (a Cluster) SetCluster(ctx context.Context, change admin.ClusterChange) err
 func (a Cluster) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error) {
 	out := statusOf(new(a.Cluster.Status(ctx)))
 	addProblems(&out, a.Problems())
-	out.LostStreams = lostStreams(a.Cluster.State())
-	addPlacement(&out, a.Cluster.State())
+	st := a.Cluster.State()
+	a.Facts.soleCopies(st).addTo(&out)
+	addPlacement(&out, st)
 	addBlockedDrains(out.Brokers, a.Cluster)
 	return out, nil
 }

@@ -31,9 +31,10 @@ type Completer struct {
 	// Failed receives the error of each attempt, on any goroutine.
 	Failed func(catalog.Name, error)
 
-	tasks    sync.WaitGroup
-	attempts map[string]*completion // by incarnation
-	round    int
+	tasks      sync.WaitGroup
+	unfinished *registry.Selection
+	attempts   map[string]*completion // by incarnation
+	round      int
 }
 
 // completion is an attempt for one stream. Its goroutine sets retryAt, and then closes done.
@@ -49,10 +50,10 @@ func (c *Completer) Check(ctx context.Context, leadsMetadata bool) {
 		return
 	}
 	if c.attempts == nil {
-		c.attempts = make(map[string]*completion)
+		c.attempts, c.unfinished = make(map[string]*completion), c.Streams.Registry.Select(isUnfinished)
 	}
 	maps.DeleteFunc(c.attempts, func(_ string, a *completion) bool { return a.finished() && !time.Now().Before(a.retryAt) })
-	for s := range c.Streams.Registry.All() {
+	for _, s := range c.unfinished.Streams() {
 		e, orphaned := s.Entry, c.round%sealScanRounds == 0 && hasOrphanedSeal(s)
 		if last := c.attempts[e.Incarnation]; last != nil && last.finished() && e.Epochs.Sealing {
 			delete(c.attempts, e.Incarnation) // publishers are waiting
@@ -74,6 +75,12 @@ func (c *Completer) Check(ctx context.Context, leadsMetadata bool) {
 			}
 		})
 	}
+}
+
+// isUnfinished reports whether a stream may need an attempt.
+func isUnfinished(s *registry.Stream) bool {
+	adding := s.Entry.Epochs.Adding != nil || s.Entry.Epochs.Sealing
+	return adding || hasOrphanedSeal(s) || len(shardsLackingRole(s)) > 0
 }
 
 // Wait waits for the attempts, which end with their context.

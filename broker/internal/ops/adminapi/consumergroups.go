@@ -88,15 +88,29 @@ func newShardGroups(shard *stream.Shard, infos map[string]*wire.GroupInfo, row a
 }
 
 // ConsumerGroups implements admin.ConsumerGroups.
-func (a Streams) ConsumerGroups(ctx context.Context, allowed admin.StreamFilter) (list admin.ConsumerGroupList, err error) {
+func (a Streams) ConsumerGroups(ctx context.Context, allowed admin.StreamFilter) (admin.ConsumerGroupList, error) {
 	if err := a.requireCatalog(); err != nil {
-		return list, err
+		return admin.ConsumerGroupList{}, err
 	}
+	return a.listGroups(ctx, a.groupedStreams(ctx), allowed)
+}
+
+// ConsumerGroupsOf is like ConsumerGroups for one stream, which need not exist.
+func (a Streams) ConsumerGroupsOf(ctx context.Context, name admin.Name, allowed admin.StreamFilter) (admin.ConsumerGroupList, error) {
+	if err := a.requireCatalog(); err != nil {
+		return admin.ConsumerGroupList{}, err
+	}
+	var candidates []*registry.Stream
+	if s := a.Registry.Get(name.CatalogName()); s != nil && !name.IsCache() {
+		candidates = append(candidates, s)
+	}
+	return a.listGroups(ctx, candidates, allowed)
+}
+
+func (a Streams) listGroups(ctx context.Context, candidates []*registry.Stream, allowed admin.StreamFilter) (list admin.ConsumerGroupList, err error) {
 	streams := make(map[admin.Name]*registry.Stream)
-	for _, s := range a.Registry.List() {
-		if name := s.Entry.Spec.Name; !name.IsCache() {
-			streams[admin.Name(name)] = s
-		}
+	for _, s := range candidates {
+		streams[admin.Name(s.Entry.Spec.Name)] = s
 	}
 	names, err := allowed(ctx, slices.Collect(maps.Keys(streams)))
 	if err != nil {

@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"context"
 	"slices"
 
 	"felix.dev/felix/broker/admin"
@@ -15,10 +16,7 @@ import (
 // after its first poll or commit, so GroupMetrics asks the leaders of a stream's other shards which groups exist.
 func (a Streams) GroupMetrics() (out []metrics.ConsumerGroupState) {
 	led, others := make(map[*registry.Stream][]*shardGroups), make(map[string][]route.Key)
-	for _, s := range a.Registry.List() {
-		if s.Entry.Spec.Name.IsCache() {
-			continue
-		}
+	for _, s := range a.groupedStreams(context.Background()) {
 		if reports, rest := reportLedShards(s); len(reports) > 0 {
 			if led[s] = reports; len(rest) > 0 {
 				others[s.Entry.Incarnation] = rest

@@ -12,7 +12,7 @@ import (
 
 // InspectSubscriptions implements server.Inspector.
 func (a Streams) InspectSubscriptions() (all []stream.SubscriptionInfo) {
-	for _, v := range a.Registry.List() {
+	for _, v := range a.Subscribed.Streams() {
 		if v.Entry.Spec.Name.IsCache() {
 			continue
 		}

@@ -12,24 +12,6 @@ import (
 	"felix.dev/felix/internal/text/usertext"
 )
 
-// maxLostStreams limits the number of streams with lost shards that a cluster status lists. The rest are omitted.
-const maxLostStreams = 100
-
-func lostStreams(st *catalog.State) (names []string) {
-	for e := range st.All() {
-		for shard := range e.Spec.Shards {
-			if st.ShardLost(e, shard) {
-				names = append(names, e.Spec.Name.String())
-				break
-			}
-		}
-		if len(names) == maxLostStreams {
-			break
-		}
-	}
-	return names
-}
-
 // lostShards returns the shards whose only copy is lost. e may be nil.
 func (a Streams) lostShards(e *catalog.Entry) (shards []uint32) {
 	if a.Peers == nil || e == nil {

@@ -11,7 +11,6 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/cluster"
-	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/peer"
 	"felix.dev/felix/broker/route"
 )
@@ -43,7 +42,9 @@ type shardStatus struct {
 }
 
 // Register installs the handlers through which peers query and operate on the shards that this broker serves.
-func (s *Peers) Register(streams *registry.Registry) {
+func (s *Peers) Register(api Streams) {
+	streams := api.Registry
+	s.registerGroupedStreams(api.Grouped)
 	s.registerLogs(streams)
 	s.registerGroups(streams)
 	s.registerFences(streams)

@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -98,45 +97,17 @@ func usageOf(l *placement.BrokerLoad) *admin.BrokerUsage {
 	}
 }
 
-// addPlacement adds the state of rebalancing, the pins and each broker's Memory shards to a status.
+// addPlacement adds the state of rebalancing and the groups' pins to a status.
 func addPlacement(out *admin.ClusterStatus, st *catalog.State) {
 	out.Rebalancing = new(rebalancingOf(st, time.Now()))
 	for i := range out.Groups {
 		g, _ := st.Group(out.Groups[i].Group)
 		out.Groups[i].Pin, out.Groups[i].Pending = g.Pin, g.Pending
 	}
-	brokers := make(map[string]*admin.ClusterBroker, len(out.Brokers))
-	for i := range out.Brokers {
-		brokers[out.Brokers[i].Node] = &out.Brokers[i]
-	}
-	for e := range st.All() {
-		if e.Deleting {
-			continue
-		}
-		for shard, p := range e.Places {
-			if b := brokers[p.Owner]; b != nil && e.Spec.Durability == catalog.Memory {
-				addMemoryShard(b, e.Spec.Name)
-			}
-			if p.Pinned && len(out.PinnedShards) < admin.MaxPinnedShards {
-				node := p.Owner
-				if p.Cause == catalog.CauseManual {
-					node = cmp.Or(p.Moving, node)
-				}
-				out.PinnedShards = append(out.PinnedShards, admin.PinnedShard{Name: admin.Name(e.Spec.Name), Shard: uint32(shard), Node: node})
-			}
-		}
-	}
-}
-
-func addMemoryShard(b *admin.ClusterBroker, stream catalog.Name) {
-	b.MemoryShards++
-	if n := len(b.MemoryStreams); n == 0 || n < admin.MaxMemoryStreams && b.MemoryStreams[n-1] != stream.String() {
-		b.MemoryStreams = append(b.MemoryStreams, stream.String())
-	}
 }
 
 // addBlockedDrains explains why brokers cannot finish draining. It uses the brokers' periodic measurements, because
-// clients poll the status throughout a drain, and a new measurement visits every shard on every broker.
+// clients poll the status throughout a drain, and a new measurement is a call to every broker.
 func addBlockedDrains(brokers []admin.ClusterBroker, c *cluster.Cluster) {
 	if isDraining(brokers) {
 		addBlockedMoves(brokers, new(c.LastPlan()))

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"felix.dev/felix/broker/admin"
-	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/internal/ops/nodeinfo"
 	"felix.dev/felix/internal/rules/problem"
@@ -15,7 +14,7 @@ import (
 type ClusterFacts struct {
 	Cluster *cluster.Cluster
 
-	copies atomic.Pointer[soleCopies]
+	copies atomic.Pointer[soleCopies] // the last result of soleCopies
 }
 
 // Last returns the cluster as its brokers last reported it. It sends no requests.
@@ -38,51 +37,6 @@ func (c *ClusterFacts) Last() *problem.Facts {
 		}
 	}
 	return facts
-}
-
-// soleCopies is the streams with unreplicated shards in one version of the catalog.
-type soleCopies struct {
-	catalog *catalog.State
-	byOwner map[string]problem.Streams
-	lost    problem.Streams
-}
-
-// soleCopies visits the catalog's streams only if it has changed since the last call.
-func (c *ClusterFacts) soleCopies(st *catalog.State) *soleCopies {
-	if known := c.copies.Load(); known != nil && known.catalog == st {
-		return known
-	}
-	out := &soleCopies{catalog: st, byOwner: map[string]problem.Streams{}}
-	var owners []string // of the current stream
-	for e := range st.All() {
-		if e.Deleting {
-			continue
-		}
-		lost := false
-		owners = owners[:0]
-		for shard := range e.Places {
-			switch owner := e.Places[shard].Owner; {
-			case st.ShardLost(e, uint32(shard)):
-				lost = true
-			case owner != "" && !slices.Contains(owners, owner):
-				owners = append(owners, owner)
-				out.byOwner[owner] = withStream(out.byOwner[owner], e.Spec.Name)
-			}
-		}
-		if lost {
-			out.lost = withStream(out.lost, e.Spec.Name)
-		}
-	}
-	c.copies.Store(out)
-	return out
-}
-
-func withStream(s problem.Streams, name catalog.Name) problem.Streams {
-	s.Count++
-	if len(s.Named) < problem.MaxPerReason {
-		s.Named = append(s.Named, name.String())
-	}
-	return s
 }
 
 // addProblems adds the list of problems to a status, and corrects CanStop with it.

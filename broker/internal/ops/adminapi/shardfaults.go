@@ -14,10 +14,26 @@ import (
 	"felix.dev/felix/internal/rules/problem"
 )
 
-// ShardFaults visits every shard, and returns the streams that fail on this broker, whose node id is self.
-func ShardFaults(streams *registry.Registry, self string) (faults []problem.Faults) {
+// SelectImpaired selects the streams that ShardFaults, ShardHealth and nodeinfo.Disk need on the broker whose node id is
+// self. It includes every stream in PostgreSQL, because a database's failure does not change its shards.
+func SelectImpaired(streams *registry.Registry, self string) *registry.Selection {
+	return streams.Select(func(s *registry.Stream) bool {
+		if s.Entry.Spec.Durability == catalog.Postgres {
+			return true
+		}
+		for i := range int(s.Entry.Spec.Shards) {
+			if st := s.Status(i); problemOf(&st) != nil || isUnserved(s.Entry, &st, self) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// ShardFaults returns those of the streams that fail on this broker, whose node id is self.
+func ShardFaults(streams []*registry.Stream, self string) (faults []problem.Faults) {
 	var seen []problem.Fault // the faults of the current stream
-	for s := range streams.All() {
+	for _, s := range streams {
 		seen = seen[:0]
 		for i := range int(s.Entry.Spec.Shards) {
 			st := s.Status(i)
@@ -62,9 +78,9 @@ func isUnserved(e *catalog.Entry, st *backend.Status, self string) bool {
 
 // ShardHealth counts the shards on this broker that are unreadable, poisoned or not loaded. It ignores streams that are
 // being deleted and streams in PostgreSQL, whose failures are not broker failures.
-func ShardHealth(streams *registry.Registry) *admin.ShardHealth {
+func ShardHealth(streams []*registry.Stream) *admin.ShardHealth {
 	var unreadable, poisoned, unloaded []string
-	for s := range streams.All() {
+	for _, s := range streams {
 		if s.Entry.Deleting || s.Entry.Spec.Durability == catalog.Postgres {
 			continue
 		}

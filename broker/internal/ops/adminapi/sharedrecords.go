@@ -12,7 +12,7 @@ func (a Streams) sharedRecordsWarnings(spec *catalog.StreamSpec) []string {
 	if spec.Durability != catalog.Postgres {
 		return nil
 	}
-	for _, s := range a.Registry.List() {
+	for s := range a.Registry.All() {
 		if other := &s.Entry.Spec; other.Name != spec.Name && other.Name.Tenant == spec.Name.Tenant && other.Database == spec.Database {
 			return []string{fmt.Sprintf("another stream also has the name %s in this database, so they share records and each one's retention deletes them; "+
 				"to separate them, create a stream with another name in the database, and copy the records that it needs before you delete this one. "+

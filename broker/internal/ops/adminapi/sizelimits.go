@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/base/capability"
+	"felix.dev/felix/broker/internal/lifecycle/registry"
 	"felix.dev/felix/broker/internal/lifecycle/sizelimit"
 )
 
@@ -85,14 +86,20 @@ func countedSizes(e *catalog.Entry, st *admin.Stream) []int64 {
 	return sizes
 }
 
-// LowerShardLimits lowers the shard limit of each stream whose shards together exceed the stream's size limit.
-func (a Streams) LowerShardLimits(ctx context.Context) error {
+// HasShardLimit reports whether a stream's shards have a raised limit that LowerShardLimits may lower.
+func HasShardLimit(s *registry.Stream) bool {
+	e := s.Entry
+	writable := !e.Deleting && !e.Restore.Pending && !e.Mirror.Standby
+	return writable && e.Spec.ShardBytes != 0
+}
+
+// LowerShardLimits lowers the shard limit of each stream whose shards together exceed the stream's size limit. The streams
+// must satisfy HasShardLimit.
+func (a Streams) LowerShardLimits(ctx context.Context, streams []*registry.Stream) error {
 	var entries []*catalog.Entry
 	var views []admin.Stream
-	for _, s := range a.Registry.List() {
-		if e := s.Entry; e.Spec.ShardBytes != 0 && !e.Deleting && !e.Restore.Pending && !e.Mirror.Standby {
-			entries, views = append(entries, e), append(views, a.streamView(s))
-		}
+	for _, s := range streams {
+		entries, views = append(entries, s.Entry), append(views, a.streamView(s))
 	}
 	if len(views) == 0 {
 		return nil

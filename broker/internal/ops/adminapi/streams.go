@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"time"
 
@@ -42,6 +43,8 @@ type Streams struct {
 	Peers *Peers
 	// Proxy holds local copies of other brokers' shards for proxied subscriptions. It is nil outside a cluster.
 	Proxy *relay.Relay
+	// Subscribed and Grouped are the results of SelectSubscribed and SelectGrouped.
+	Subscribed, Grouped *registry.Selection
 	// Loading reports whether the broker is still loading its catalog. It may be nil.
 	Loading func() bool
 }
@@ -74,9 +77,7 @@ func (a Streams) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 
 // view describes a stream, including the shards that other brokers serve.
 func (a Streams) view(ctx context.Context, s *registry.Stream) admin.Stream {
-	out := []admin.Stream{a.leadersView(ctx, s)}
-	a.addFollowerCounts(ctx, out)
-	return out[0]
+	return a.views(ctx, []*registry.Stream{s})[0]
 }
 
 // leadersView is like view, but omits the subscriptions of remote followers.
@@ -100,14 +101,34 @@ func (a Streams) Streams(ctx context.Context) ([]admin.Stream, error) {
 	if err := a.requireCatalog(); err != nil {
 		return nil, err
 	}
-	all := a.Registry.List()
-	out := make([]admin.Stream, 0, len(all))
-	for _, v := range all {
-		out = append(out, a.streamView(v))
+	return a.views(ctx, a.Registry.List()), nil
+}
+
+// StreamNames returns, in order, the names of the streams or of the caches that follow after. With DescribeStreams, it lets
+// package admin build one page of a list without describing every stream.
+func (a Streams) StreamNames(caches bool, after catalog.Name) (iter.Seq[catalog.Name], error) {
+	return a.Registry.Names(caches, after), a.requireCatalog()
+}
+
+// DescribeStreams is like Streams for the given names. It omits those that do not exist.
+func (a Streams) DescribeStreams(ctx context.Context, names []admin.Name) []admin.Stream {
+	var streams []*registry.Stream
+	for _, name := range names {
+		if s := a.Registry.Get(name.CatalogName()); s != nil {
+			streams = append(streams, s)
+		}
+	}
+	return a.views(ctx, streams)
+}
+
+func (a Streams) views(ctx context.Context, streams []*registry.Stream) []admin.Stream {
+	out := make([]admin.Stream, 0, len(streams))
+	for _, s := range streams {
+		out = append(out, a.streamView(s))
 	}
 	a.fillRemoteStatus(ctx, out)
 	a.addFollowerCounts(ctx, out)
-	return out, nil
+	return out
 }
 
 // CreateStream creates a stream. Repeating a request succeeds, but the boolean result is then false.

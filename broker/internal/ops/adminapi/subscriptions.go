@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
@@ -11,11 +12,18 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
+// SelectSubscribed selects the streams with a subscription on this broker. proxy returns Streams.Proxy.
+func SelectSubscribed(streams *registry.Registry, proxy func() *relay.Relay) *registry.Selection {
+	return streams.Select(func(s *registry.Stream) bool {
+		return slices.ContainsFunc(subscribableShards(s, proxy()), func(k *stream.Shard) bool { return k.Info().Subscriptions > 0 })
+	})
+}
+
 // Subscriptions returns this broker's subscriptions to a stream, or to all streams if the name is zero.
 func (a Streams) Subscriptions(_ context.Context, name admin.Name) ([]admin.Subscription, error) {
 	var all []*registry.Stream
 	if name == (admin.Name{}) {
-		all = a.Registry.List()
+		all = a.Subscribed.Streams()
 	} else {
 		v, err := a.lookup(name.CatalogName())
 		if err != nil {
@@ -52,7 +60,7 @@ func (a Streams) Subscription(ctx context.Context, id uint64) (admin.Subscriptio
 
 // EndSubscription ends a subscription. Its client may resubscribe.
 func (a Streams) EndSubscription(_ context.Context, id uint64) error {
-	for _, v := range a.Registry.List() {
+	for _, v := range a.Subscribed.Streams() {
 		for _, k := range subscribableShards(v, a.Proxy) {
 			if k.End(id) {
 				return nil

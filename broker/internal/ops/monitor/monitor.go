@@ -44,7 +44,7 @@ func (m *Monitor) Observe() *problem.Facts {
 	return facts
 }
 
-// Current updates and returns the list. It may visit every shard.
+// Current updates and returns the list.
 func (m *Monitor) Current() problem.List {
 	list := problem.Find(m.facts()).List(*m.history.Load())
 	m.last.Store(&list)

@@ -18,7 +18,7 @@ const sampleInterval = 5 * time.Second
 
 // Collector builds a broker's reports. It is safe for concurrent use.
 type Collector struct {
-	streams *registry.Registry
+	queues  *registry.Total[queueFill]
 	metrics *metrics.Metrics
 	probe   func() admin.BrokerFacts
 	started time.Time
@@ -43,7 +43,7 @@ type sample struct {
 
 // New returns a Collector. probe returns readiness, disk and certificates, and may block.
 func New(streams *registry.Registry, m *metrics.Metrics, probe func() admin.BrokerFacts) *Collector {
-	c := &Collector{streams: streams, metrics: m, probe: probe, started: time.Now()}
+	c := &Collector{queues: registry.NewTotal(streams, measureQueues), metrics: m, probe: probe, started: time.Now()}
 	c.lastSample.Store(&sample{})
 	c.process.Store(new(json.RawMessage))
 	return c
@@ -104,14 +104,27 @@ func (c *Collector) queueFill() float64 {
 	if k := c.clients.Load(); k == nil || k.server.Stats().Connections == 0 {
 		return 0
 	}
-	fill, subscribers := 0.0, 0
-	for s := range c.streams.All() {
-		for _, k := range s.LocalShards() {
-			sum, n := k.QueueFill()
-			fill, subscribers = fill+sum, subscribers+n
-		}
+	sum := c.queues.Sum()
+	return float64(sum.filled) / fullQueue / float64(max(sum.subscribers, 1))
+}
+
+// fullQueue is the value of queueFill.filled for one full queue. An integer sum does not accumulate rounding errors.
+const fullQueue = 1 << 30
+
+// queueFill sums the queues of subscribers.
+type queueFill struct{ filled, subscribers int64 }
+
+// Plus implements registry.Summand.
+func (q queueFill) Plus(r queueFill, sign int64) queueFill {
+	return queueFill{q.filled + sign*r.filled, q.subscribers + sign*r.subscribers}
+}
+
+func measureQueues(s *registry.Stream) (q queueFill) {
+	for _, k := range s.LocalShards() {
+		filled, n := k.QueueFill()
+		q = q.Plus(queueFill{int64(filled * fullQueue), int64(n)}, 1)
 	}
-	return fill / float64(max(subscribers, 1))
+	return q
 }
 
 // Report returns the last sample with current counters.

@@ -15,8 +15,9 @@ import (
 	"felix.dev/felix/broker/wal"
 )
 
-// Disk returns a cluster member's disk usage and its current write error, if any.
-func Disk(volume vfs.FS, dataDir string, reserve *datadir.Reserve, c *cluster.Cluster, streams *registry.Registry, w *wal.Log) (disk admin.Disk) {
+// Disk returns a cluster member's disk usage and its current write error, if any. streams must include those with a
+// failed write.
+func Disk(volume vfs.FS, dataDir string, reserve *datadir.Reserve, c *cluster.Cluster, streams []*registry.Stream, w *wal.Log) (disk admin.Disk) {
 	var err error
 	disk.Total, disk.Free, err = datadir.UsageOf(volume)(dataDir)
 	if reserve.Full() {
@@ -28,7 +29,7 @@ func Disk(volume vfs.FS, dataDir string, reserve *datadir.Reserve, c *cluster.Cl
 	return disk
 }
 
-func writeError(c *cluster.Cluster, streams *registry.Registry, w *wal.Log) error {
+func writeError(c *cluster.Cluster, streams []*registry.Stream, w *wal.Log) error {
 	// Always check the metadata group, because its writes can fail before the catalog lists any group.
 	groups := append([]catalog.Group{{ID: catalog.MetadataGroup}}, c.State().Groups()...)
 	for i := range groups {
@@ -40,7 +41,7 @@ func writeError(c *cluster.Cluster, streams *registry.Registry, w *wal.Log) erro
 			return fmt.Errorf("raft group %s: %w", e.What, e.Err)
 		}
 	}
-	for v := range streams.All() {
+	for _, v := range streams {
 		for _, k := range v.LocalShards() {
 			if k.Health == nil {
 				continue

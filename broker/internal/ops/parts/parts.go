@@ -59,5 +59,4 @@ type Broker struct {
 	Self         quorum.Server
 	Transfers    *transfer.Service
 	ClusterCheck func() admin.Check
-	Measure      func() (cluster.Measurement, bool)
 }

@@ -2,6 +2,7 @@ package cache
 
 import (
 	"context"
+	"encoding/binary"
 	"iter"
 	"math"
 	"sync"
@@ -80,6 +81,9 @@ func (m *Manager) Pin(shard *stream.Shard, offset uint64) {
 }
 
 func (r *shardReaders) pin(shard *stream.Shard, offset uint64) {
+	if r.pins[0] == unpinned && offset != unpinned {
+		shard.NoteChange() // Run must visit the shard until the pin has ended
+	}
 	r.pins[0] = min(r.pins[0], offset)
 	shard.PinLog(min(r.pins[0], r.pins[1]), pinBytes)
 }
@@ -91,8 +95,24 @@ func (r *shardReaders) dropSnapshot(offset uint64) {
 	}
 }
 
+// Shards calls visit for at least those cache shards that have changed or are due. visit returns the time of the shard's
+// clock at which the shard is due again, or the zero time if only a change requires another visit.
+type Shards func(visit func(*stream.Shard) time.Time)
+
+// EveryShard returns a Shards that visits all of the shards each time.
+func EveryShard(shards iter.Seq[*stream.Shard]) Shards {
+	return func(visit func(*stream.Shard) time.Time) {
+		for shard := range shards {
+			visit(shard)
+		}
+	}
+}
+
+// nextTick is a time that has always passed.
+var nextTick = time.UnixMilli(0)
+
 // Run maintains the broker's cache shards until ctx ends.
-func (m *Manager) Run(ctx context.Context, shards iter.Seq[*stream.Shard]) {
+func (m *Manager) Run(ctx context.Context, shards Shards) {
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	var expirations sync.WaitGroup
@@ -103,14 +123,19 @@ func (m *Manager) Run(ctx context.Context, shards iter.Seq[*stream.Shard]) {
 			return
 		case <-ticker.C:
 		}
-		for shard := range shards {
-			if r := m.maintain(shard); dueExpiry(shard) != 0 && !r.expiring.Swap(true) {
+		shards(func(shard *stream.Shard) time.Time {
+			r, hasReaders := m.maintain(shard)
+			if dueExpiry(shard) != 0 && !r.expiring.Swap(true) {
 				expirations.Go(func() {
 					defer r.expiring.Store(false)
 					expireAll(ctx, shard)
 				})
 			}
-		}
+			if hasReaders {
+				return nextTick
+			}
+			return nextExpiry(shard.Tables())
+		})
 		m.mu.Lock()
 		for shard, r := range m.shards {
 			if r.lastUsedTick+1 < m.ticks {
@@ -125,8 +150,9 @@ func (m *Manager) Run(ctx context.Context, shards iter.Seq[*stream.Shard]) {
 	}
 }
 
-// maintain drops a shard's old snapshots and lets compaction advance to the slowest remaining watch or scan.
-func (m *Manager) maintain(shard *stream.Shard) *shardReaders {
+// maintain drops a shard's old snapshots and lets compaction advance to the slowest remaining watch or scan. It reports
+// whether the shard still has a pin.
+func (m *Manager) maintain(shard *stream.Shard) (_ *shardReaders, hasReaders bool) {
 	lowest := shard.SlowestSubscription()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -142,7 +168,20 @@ func (m *Manager) maintain(shard *stream.Shard) *shardReaders {
 		r.pins = [2]uint64{unpinned, r.pins[0]}
 	}
 	r.pin(shard, lowest)
-	return r
+	return r, r.pins != [2]uint64{unpinned, unpinned}
+}
+
+// nextExpiry returns the first deadline of a key or counter, or the zero time if there is none.
+func nextExpiry(s *shardstate.State) (next time.Time) {
+	for _, index := range []shardstate.Table{shardstate.TableCacheExpiry, shardstate.TableCounterExpiry} {
+		if key, _ := firstExpired(s, index, 0); len(key) >= 8 {
+			at := time.UnixMilli(int64(min(binary.BigEndian.Uint64([]byte(key[:8])), math.MaxInt64)))
+			if next.IsZero() || at.Before(next) {
+				next = at
+			}
+		}
+	}
+	return next
 }
 
 // dueExpiry returns the operation that deletes a shard's expired keys or counters, or 0 if it has none to delete.

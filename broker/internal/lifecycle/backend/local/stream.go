@@ -73,7 +73,12 @@ func (s *localStream) Configure(ctx context.Context, e *catalog.Entry) error {
 		slots = append(slots, &slot{})
 	}
 	s.view.Store(&view{entry: e, slots: slots})
-	return s.eachSlot(func(i int, sl *slot) error { return s.configureShard(ctx, e, i, sl) })
+	name := stream.Name(e.Spec.Name)
+	s.cfg.Changes.Note(name)
+	return s.eachSlot(func(i int, sl *slot) error {
+		defer s.cfg.Changes.Note(name) // another shard may wait for its disk
+		return s.configureShard(ctx, e, i, sl)
+	})
 }
 
 func (s *localStream) configureShard(ctx context.Context, e *catalog.Entry, i int, sl *slot) error {

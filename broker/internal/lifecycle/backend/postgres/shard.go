@@ -47,6 +47,7 @@ func (b *Backend) connect(e *catalog.Entry, earlier backend.Counts) (*shard, err
 		s := d.Shard()
 		d.opened.Store(&backend.Shard{Shard: s, Remote: d, OpenedAt: s.Mark(), Earlier: earlier})
 		b.Env.Routes.Notify()
+		s.NoteChange()
 	}
 	d.Log = b.Databases.Open(cfg)
 	return d, nil

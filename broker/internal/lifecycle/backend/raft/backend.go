@@ -113,6 +113,7 @@ func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership)
 		g.OnLeader(l)
 		g.resynced.Store(false)
 		b.wake.Notify()
+		b.cfg.Changes.NoteAll()
 	}, nil
 }
 
@@ -132,6 +133,7 @@ func (b *Backend) Started(id uint32, q *quorum.Group) {
 		g.started.Store(true)
 	}
 	b.cfg.Routes.Notify()
+	b.cfg.Changes.NoteAll()
 }
 
 // Stopped implements cluster.Config.Stopped. It removes the replica's logs if this broker has left the group.
@@ -144,6 +146,7 @@ func (b *Backend) Stopped(ctx context.Context, id uint32, removed bool) error {
 			b.logs.Delete(shards[i].Key)
 		}
 		b.cfg.Routes.Notify()
+		b.cfg.Changes.NoteAll()
 		if err != nil {
 			return err
 		}

@@ -163,6 +163,10 @@ func (l replicaLog) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (u
 	return l.segments.TrimPoint(maxBytes, maxAge, all)
 }
 
+func (l replicaLog) TrimPointTime(point uint64) (time.Time, bool) {
+	return l.segments.TrimPointTime(point)
+}
+
 func (l replicaLog) Records(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error) {
 	return l.segments.Records(from, maxBytes, buf)
 }
