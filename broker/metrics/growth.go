@@ -2,7 +2,6 @@ package metrics
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -53,14 +52,25 @@ func (c *growthCollector) Collect(out chan<- prometheus.Metric) {
 
 // largestOwners returns the limit largest sizes, and the sum of the rest under OtherStreams.
 func largestOwners(sizes map[string]int64, limit int) map[string]int64 {
-	names := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) })
+	type owner struct {
+		name string
+		size int64
+	}
 	out := make(map[string]int64)
-	for i, name := range names {
-		if i < limit {
-			out[name] = sizes[name]
-		} else {
-			out[OtherStreams] += sizes[name]
+	var largest []owner // in descending order
+	for name, size := range sizes {
+		next := owner{name, size}
+		at, _ := slices.BinarySearchFunc(largest, next, func(a, b owner) int {
+			return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.name, b.name))
+		})
+		largest = slices.Insert(largest, at, next)
+		if len(largest) > limit {
+			out[OtherStreams] += largest[limit].size
+			largest = largest[:limit]
 		}
+	}
+	for _, o := range largest {
+		out[o.name] = o.size
 	}
 	return out
 }

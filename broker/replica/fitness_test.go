@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -34,6 +35,35 @@ func TestReplicaCannotServeWhileItsBrokerStarts(t *testing.T) {
 		started.Store(true)
 		if err := g.CheckServing(); err != nil {
 			t.Errorf("CheckServing after the start: got %v, want nil", err)
+		}
+	})
+}
+
+// Status reports and readiness probes ask these questions. A walk over the shards would allocate.
+func TestStatusOfAnIntactGroupVisitsNoShard(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 1, nil)
+		a := b.lead(0)
+		shards := []*stream.Shard{a.shard(b.openShard(a, 0, Opening{})), a.shard(b.openShard(a, 1, Opening{}))}
+		var last *stream.Subscription
+		for i := range stream.MinRedirectBatch + 1 {
+			sub, err := shards[i%2].Subscribe(stream.SubscribeOptions{ID: uint64(i + 1)})
+			testkit.Must(t, err)
+			defer sub.Close()
+			last = sub
+		}
+		if !a.g.Crowded() {
+			t.Errorf("Crowded with %d subscriptions: got false, want true", stream.MinRedirectBatch+1)
+		}
+		last.Close()
+		b.settle()
+		got := testing.AllocsPerRun(10, func() {
+			if crowded, err := a.g.Crowded(), a.g.CheckServing(); crowded || err != nil || a.g.Status().Shards != 2 {
+				t.Errorf("status: got crowded %t, error %v and %+v, want false, nil and 2 shards", crowded, err, a.g.Status())
+			}
+		})
+		if got > 0 {
+			t.Errorf("status: got %g allocations, want 0", got)
 		}
 	})
 }

@@ -34,7 +34,8 @@ type Group struct {
 	confirmLeader func(ctx context.Context, term uint64) error             // set to quorum.Group.ConfirmLeader by Start
 	readEntry     func(index uint64) (term uint64, data []byte, err error) // set to quorum.Group.Entry by Start
 
-	fetched atomic.Int64 // see Fetched
+	fetched       atomic.Int64 // see Fetched
+	subscriptions atomic.Int64 // of all shards
 
 	installing     atomic.Bool // Restore is running
 	refusedInstall refusedInstall
@@ -135,7 +136,7 @@ func (g *Group) shardsBySlot() []*shard {
 
 // takeShards returns the shards that a queue has for its loop, ordered by slot.
 func (g *Group) takeShards(q *changes.Queue[uint32]) (shards []*shard) {
-	slots, sweep := q.Take(g.cfg.Now())
+	slots, sweep := q.Take(g.cfg.Now)
 	if sweep {
 		return g.shardsBySlot()
 	}

@@ -127,7 +127,7 @@ func (g *Group) pause() {
 
 // stepDown waits up to Config.HandOver to learn the new leader, and then redirects the subscribers.
 func (g *Group) stepDown(ctx context.Context) {
-	if !g.hasSubscribers() {
+	if g.subscriptions.Load() == 0 {
 		g.redirectSubscribers()
 		return
 	}
@@ -140,15 +140,6 @@ func (g *Group) stepDown(ctx context.Context) {
 	if g.redirectGradually(ctx) {
 		g.redirectSubscribers()
 	}
-}
-
-func (g *Group) hasSubscribers() bool {
-	for _, s := range g.shardsBySlot() {
-		if s.Info().Subscriptions > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 func (g *Group) otherLeaderKnown(st quorum.State) bool { return st.LeaderKnown && !st.Leading }

@@ -46,10 +46,4 @@ func isFollowing(st *quorum.State, own Status, maxSilence time.Duration) bool {
 }
 
 // Crowded reports whether the replica has more subscriptions than it would redirect in one batch.
-func (g *Group) Crowded() bool {
-	n := 0
-	for _, s := range g.shardsBySlot() {
-		n += s.SubscriptionCount()
-	}
-	return n > stream.MinRedirectBatch
-}
+func (g *Group) Crowded() bool { return g.subscriptions.Load() > stream.MinRedirectBatch }

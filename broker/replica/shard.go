@@ -84,7 +84,9 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 	}
 	s.subject = fmt.Sprintf("%s shard %d", cfg.Name, o.Key.Shard)
 	s.readSettings(o.Spec)
-	s.Shard, err = stream.OpenReplica(cfg, stream.Replicated{Proposer: s, Log: log, State: st, Damaged: s.onCorruption})
+	s.Shard, err = stream.OpenReplica(cfg, stream.Replicated{
+		Proposer: s, Log: log, State: st, Damaged: s.onCorruption, Subscriptions: &g.subscriptions,
+	})
 	if err != nil {
 		_ = log.Close() // a close error is irrelevant, because the log was never used
 		return nil, err

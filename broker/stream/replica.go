@@ -27,6 +27,8 @@ type Replicated struct {
 	State ReplicaState
 	// Damaged, if set, is called when a read finds corruption in the log. It must not block.
 	Damaged func(error)
+	// Subscriptions, if set, counts the shard's subscriptions. Several shards may share it.
+	Subscriptions *atomic.Int64
 }
 
 // ReplicaState is a replica's state apart from its log. It is identical on replicas that have applied the same entries.
@@ -83,6 +85,7 @@ func OpenReplica(cfg Config, r Replicated) (*Shard, error) {
 	}
 	cfg.setDefaults()
 	s := newShard(cfg)
+	s.subs.total = r.Subscriptions
 	w := &replicaShard{localLog: localLog{r.Log}, onCorruption: r.Damaged}
 	w.shard, w.proposer, s.writer, s.store = s, r.Proposer, w, w
 	w.producers = newProducers()

@@ -17,13 +17,14 @@ type parkedCheck struct {
 // scheduleAgeCheck runs check after wait, which is measured from the cutoff for maxAge. The caller holds retention.mu.
 func (s *Shard) scheduleAgeCheck(next parkedCheck, wait, maxAge time.Duration, check func()) {
 	r := &s.retention
-	_, fed := s.store.(*fedShard) // a proxy's shards are not among the broker's streams
-	if wait <= maxRetentionWait || s.changes == nil || fed {
+	next.at = s.Cutoff(maxAge).Add(maxAge).Add(wait)
+	soon := next.at.Sub(s.Now()) <= maxRetentionWait // also while the cutoff is held back because the clock is in doubt
+	_, fed := s.store.(*fedShard)                    // a proxy's shards are not among the broker's streams
+	if soon || s.changes == nil || fed {
 		r.schedule(min(max(wait, minRetentionWait), maxRetentionWait), check)
 		return
 	}
 	r.schedule(wait, check) // is punctual unless the clock steps
-	next.at = s.Cutoff(maxAge).Add(maxAge).Add(wait)
 	r.parked.Store(&next)
 	s.changes.Note()
 }

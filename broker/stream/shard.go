@@ -55,8 +55,9 @@ type Shard struct {
 	subs struct {
 		mu    sync.Mutex
 		byID  map[uint64]*Subscription
-		queue Queue     // the current Config.Queue
-		end   EndReason // why the subscriptions were ended; once set, new ones are rejected
+		total *atomic.Int64 // Replicated.Subscriptions, or nil
+		queue Queue         // the current Config.Queue
+		end   EndReason     // why the subscriptions were ended; once set, new ones are rejected
 		// leading is false while a replica or fed shard rejects new subscriptions because it is not the leader.
 		leading bool
 		// endedBytes is the total that was delivered to subscriptions that are no longer in byID.

@@ -104,8 +104,9 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	if s.subs.byID == nil {
 		s.subs.byID = make(map[uint64]*Subscription)
 	}
+	before := len(s.subs.byID)
 	s.subs.byID[o.ID] = sub
-	s.changes.Note()
+	s.noteSubscriptions(len(s.subs.byID) - before)
 	if o.Following != nil {
 		o.Following.subscriptions.Add(1)
 	}
@@ -171,10 +172,19 @@ func (d *corruption) clientError() *Error {
 	}
 }
 
+// noteSubscriptions reports a change of the number of subscriptions. The caller holds subs.mu.
+func (s *Shard) noteSubscriptions(added int) {
+	if s.subs.total != nil {
+		s.subs.total.Add(int64(added))
+	}
+	s.changes.Note()
+}
+
 func (s *Shard) unregister(sub *Subscription) {
 	s.subs.mu.Lock()
 	if s.subs.byID[sub.opts.ID] == sub {
 		delete(s.subs.byID, sub.opts.ID)
+		s.noteSubscriptions(-1)
 		if f := sub.opts.Following; f != nil {
 			f.subscriptions.Add(-1)
 			s.followerBytes.Add(sub.assignedBytes())
@@ -183,7 +193,6 @@ func (s *Shard) unregister(sub *Subscription) {
 		}
 	}
 	s.subs.mu.Unlock()
-	s.changes.Note()
 	s.blockers.remove(sub)
 }
 
@@ -209,14 +218,28 @@ func (s *Shard) End(id uint64) bool {
 	return sub != nil
 }
 
+// Subscription describes the subscription that has this id, or returns false if there is none.
+func (s *Shard) Subscription(id uint64) (SubscriptionInfo, bool) {
+	s.subs.mu.Lock()
+	defer s.subs.mu.Unlock()
+	if sub := s.subs.byID[id]; sub != nil {
+		return s.describeLocked(sub), true
+	}
+	return SubscriptionInfo{}, false
+}
+
+func (s *Shard) describeLocked(sub *Subscription) SubscriptionInfo {
+	i := sub.Info()
+	i.Follower = sub.opts.Following != nil && !s.subs.leading
+	return i
+}
+
 // Subscriptions describes all subscriptions, ordered by id.
 func (s *Shard) Subscriptions() []SubscriptionInfo {
 	s.subs.mu.Lock()
 	all := make([]SubscriptionInfo, 0, len(s.subs.byID))
 	for _, sub := range s.subs.byID {
-		i := sub.Info()
-		i.Follower = sub.opts.Following != nil && !s.subs.leading
-		all = append(all, i)
+		all = append(all, s.describeLocked(sub))
 	}
 	s.subs.mu.Unlock()
 	sort.Slice(all, func(i, j int) bool { return all[i].ID < all[j].ID })

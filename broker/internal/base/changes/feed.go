@@ -60,11 +60,12 @@ func (f *Feed[K]) NewReader() *Reader[K] {
 }
 
 // Take is like Queue.Take, and makes every Source report its next change.
-func (r *Reader[K]) Take(now time.Time) (keys []K, sweep bool) {
+func (r *Reader[K]) Take(clock func() time.Time) (keys []K, sweep bool) {
+	now := r.read(clock)
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
 	r.feed.round.Add(1)
-	return r.Queue.Take(now)
+	return r.take(now)
 }
 
 // Source reports the changes of one subject. A nil Source ignores them.

@@ -37,7 +37,7 @@ func TestReadersSeeTheLastOfConcurrentChanges(t *testing.T) {
 			var seen int64
 			for final := false; !final; {
 				final = finished.Load()
-				if keys, sweep := r.Take(time.Time{}); sweep || len(keys) > 0 {
+				if keys, sweep := r.Take(time.Now); sweep || len(keys) > 0 {
 					seen = value.Load()
 				}
 			}

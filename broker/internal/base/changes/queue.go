@@ -37,7 +37,7 @@ func (q *Queue[K]) Add(key K) {
 	}
 }
 
-// AddAt makes Take return the key once its argument has reached at. The earliest of a key's times applies.
+// AddAt makes Take return the key once its clock has reached at. The earliest of a key's times applies.
 func (q *Queue[K]) AddAt(key K, at time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -60,9 +60,24 @@ func (q *Queue[K]) reset() {
 // Take removes and returns the keys that were added or are due, in no particular order. If sweep is true, it returns no
 // keys, and the caller must visit every subject.
 //
-// now is compared only with the times of AddAt. A loop that waits for the age of records passes the clock that
+// clock is read only if a key waits for a time of AddAt. A loop that waits for the age of records passes the clock that
 // timestamps them, so that a step of that clock takes effect at once.
-func (q *Queue[K]) Take(now time.Time) (keys []K, sweep bool) {
+func (q *Queue[K]) Take(clock func() time.Time) (keys []K, sweep bool) {
+	return q.take(q.read(clock))
+}
+
+// read returns the zero time if no key is scheduled. It holds no lock while it calls clock, which an application can supply.
+func (q *Queue[K]) read(clock func() time.Time) time.Time {
+	q.mu.Lock()
+	scheduled := len(q.later.items) > 0
+	q.mu.Unlock()
+	if !scheduled {
+		return time.Time{}
+	}
+	return clock()
+}
+
+func (q *Queue[K]) take(now time.Time) (keys []K, sweep bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !time.Now().Before(q.sweepAt) {

@@ -8,12 +8,12 @@ import (
 )
 
 type taker interface {
-	Take(now time.Time) (keys []int, sweep bool)
+	Take(clock func() time.Time) (keys []int, sweep bool)
 }
 
 func wantKeys(t *testing.T, when string, q taker, second int64, want ...int) {
 	t.Helper()
-	got, sweep := q.Take(time.Unix(second, 0))
+	got, sweep := q.Take(func() time.Time { return time.Unix(second, 0) })
 	if slices.Sort(got); sweep || !slices.Equal(got, want) {
 		t.Errorf("Take %s: got %v with sweep %t, want %v without", when, got, sweep, want)
 	}
@@ -21,7 +21,7 @@ func wantKeys(t *testing.T, when string, q taker, second int64, want ...int) {
 
 func wantSweep(t *testing.T, when string, q taker) {
 	t.Helper()
-	if got, sweep := q.Take(time.Time{}); !sweep || len(got) > 0 {
+	if got, sweep := q.Take(time.Now); !sweep || len(got) > 0 {
 		t.Errorf("Take %s: got %v with sweep %t, want only a sweep", when, got, sweep)
 	}
 }

@@ -39,7 +39,7 @@ func (c *Cursor) Changed(known iter.Seq[catalog.Name]) iter.Seq2[catalog.Name, *
 }
 
 func (c *Cursor) take(known iter.Seq[catalog.Name]) (names []catalog.Name) {
-	keys, sweep := c.queue.Take(c.registry.cfg.Now())
+	keys, sweep := c.queue.Take(c.registry.cfg.Now)
 	for _, key := range keys {
 		names = append(names, catalog.Name(key))
 	}

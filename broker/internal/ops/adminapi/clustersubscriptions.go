@@ -52,31 +52,26 @@ func (c ClusterSubscriptions) Register() {
 }
 
 func (c ClusterSubscriptions) serve(ctx context.Context, method string, req subscriptionsRequest) (out subscriptionsResponse, err error) {
-	all, err := c.Streams.Subscriptions(ctx, admin.Name{})
-	if err != nil {
-		return out, err
-	}
-	streams := make(map[admin.Name]bool)
-	if method == methodSubscribedStreams {
-		for i := range all {
-			streams[all[i].Name] = true
+	switch method {
+	case methodSubscribedStreams:
+		for _, s := range c.Streams.Subscribed.Streams() {
+			out.Streams = append(out.Streams, admin.Name(s.Entry.Spec.Name))
 		}
-		return subscriptionsResponse{Streams: slices.Collect(maps.Keys(streams))}, nil
-	}
-	for _, name := range req.Streams {
-		streams[name] = true
-	}
-	for _, sub := range all {
-		if streams[sub.Name] && (method == methodListSubscriptions || sub.ID == req.ID) {
-			sub.Node = c.Streams.Peers.Node
+		return out, nil
+	case methodListSubscriptions:
+		out.Subscriptions = c.Streams.subscriptionsOf(c.Streams.existing(req.Streams))
+	default:
+		if sub, err := c.Streams.Subscription(ctx, req.ID); err == nil && slices.Contains(req.Streams, sub.Name) {
 			out.Subscriptions = append(out.Subscriptions, sub)
+			_ = c.Streams.EndSubscription(ctx, req.ID) // fails only if the subscription has just ended
 		}
+	}
+	for i := range out.Subscriptions {
+		out.Subscriptions[i].Node = c.Streams.Peers.Node
 	}
 	out.Total = len(out.Subscriptions)
 	if method == methodListSubscriptions {
 		err = out.Rank(req.Sort, req.Limit)
-	} else if out.Total > 0 {
-		_ = c.Streams.EndSubscription(ctx, req.ID) // fails only if the subscription has just ended
 	}
 	return out, err
 }

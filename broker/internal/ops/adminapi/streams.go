@@ -112,13 +112,17 @@ func (a Streams) StreamNames(caches bool, after catalog.Name) (iter.Seq[catalog.
 
 // DescribeStreams is like Streams for the given names. It omits those that do not exist.
 func (a Streams) DescribeStreams(ctx context.Context, names []admin.Name) []admin.Stream {
-	var streams []*registry.Stream
+	return a.views(ctx, a.existing(names))
+}
+
+// existing returns the streams that have one of the names.
+func (a Streams) existing(names []admin.Name) (streams []*registry.Stream) {
 	for _, name := range names {
 		if s := a.Registry.Get(name.CatalogName()); s != nil {
 			streams = append(streams, s)
 		}
 	}
-	return a.views(ctx, streams)
+	return streams
 }
 
 func (a Streams) views(ctx context.Context, streams []*registry.Stream) []admin.Stream {

@@ -31,28 +31,27 @@ func (a Streams) Subscriptions(_ context.Context, name admin.Name) ([]admin.Subs
 		}
 		all = []*registry.Stream{v}
 	}
-	var out []admin.Subscription
-	for _, v := range all {
+	return a.subscriptionsOf(all), nil
+}
+
+func (a Streams) subscriptionsOf(streams []*registry.Stream) (out []admin.Subscription) {
+	for _, v := range streams {
 		for _, k := range subscribableShards(v, a.Proxy) {
 			for _, i := range k.Subscriptions() {
-				view := subscriptionView(&i)
-				view.Proxied = k.IsMirror() && v.Entry.Spec.Durability != catalog.Postgres // every broker reads the database
-				out = append(out, view)
+				out = append(out, subscriptionView(v, k, &i))
 			}
 		}
 	}
-	return out, nil
+	return out
 }
 
 // Subscription returns this broker's subscription with the given id, or a not-found error.
-func (a Streams) Subscription(ctx context.Context, id uint64) (admin.Subscription, error) {
-	all, err := a.Subscriptions(ctx, admin.Name{})
-	if err != nil {
-		return admin.Subscription{}, err
-	}
-	for i := range all {
-		if all[i].ID == id {
-			return all[i], nil
+func (a Streams) Subscription(_ context.Context, id uint64) (admin.Subscription, error) {
+	for _, v := range a.Subscribed.Streams() {
+		for _, k := range subscribableShards(v, a.Proxy) {
+			if i, found := k.Subscription(id); found {
+				return subscriptionView(v, k, &i), nil
+			}
 		}
 	}
 	return admin.Subscription{}, noSubscriptionError(id)
@@ -85,12 +84,13 @@ func noSubscriptionError(id uint64) error {
 	return &admin.Error{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Message: fmt.Sprintf("there is no subscription %d", id)}
 }
 
-func subscriptionView(i *stream.SubscriptionInfo) admin.Subscription {
+func subscriptionView(v *registry.Stream, k *stream.Shard, i *stream.SubscriptionInfo) admin.Subscription {
 	return admin.Subscription{
 		ID:    i.ID,
 		Name:  admin.Name{Tenant: i.Stream.Tenant, Namespace: i.Stream.Namespace, Stream: i.Stream.Stream},
 		Shard: i.Shard, Remote: i.Conn, Principal: i.Principal, State: i.State.String(), OnFull: i.OnFull.String(),
 		NextOffset: i.Next, LagRecords: i.LagRecords, LagEntries: i.LagEntries, LagBytes: i.LagBytes, Follower: i.Follower,
+		Proxied:   k.IsMirror() && v.Entry.Spec.Durability != catalog.Postgres, // every broker reads the database
 		Delivered: i.Delivered, Dropped: i.Dropped, Since: i.Since,
 	}
 }
