@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -168,7 +169,7 @@ func TestIdleShardIsCompactedWhenDue(t *testing.T) {
 	simulateIdle(t, func(b idleBroker) {
 		f, hour := brokertest.CleanerFixture{Cluster: b.cluster, T: b.t}, admin.Duration(time.Hour)
 		b.create("s", admin.StreamSpec{Durability: "Quorum", Compaction: admin.Compaction{Enabled: true, MinLag: hour, MaxLag: 3 * hour, TombstoneLifetime: 9 * hour}})
-		large := "z" + string(make([]byte, 4<<10)) // later records are too small to be worth a pass
+		large := strings.Repeat("z", 2<<10) // later records are too small to be worth a pass
 		f.Publish("a1 a2 b1 b")
 		f.Send(large, new(stream.Publish))
 		f.WantAfter(restTime, "a1 a2 b1 b "+large)
@@ -185,6 +186,15 @@ func TestIdleShardIsCompactedWhenDue(t *testing.T) {
 
 		b.StepClock(6 * time.Hour) // the tombstone's lifetime
 		f.WantAfter(10*time.Second, large+" a3")
+	})
+}
+
+func TestIdleShardIsCompactedOnceQuiet(t *testing.T) {
+	simulateIdle(t, func(b idleBroker) {
+		f := brokertest.CleanerFixture{Cluster: b.cluster, T: b.t}
+		b.create("s", admin.StreamSpec{Durability: "Durable", Compaction: admin.Compaction{Enabled: true}})
+		f.Publish("a1 a2")
+		f.WantAfter(40*time.Second, "a2")
 	})
 }
 
@@ -237,8 +247,12 @@ func TestUseOfAnIdleStreamIsMeasured(t *testing.T) {
 		if got, err := b.Admin().ConsumerGroups(ctx, admin.ConsumerGroupQuery{}); err != nil || len(got.Groups) != 1 {
 			b.t.Errorf("list the consumer groups: got %+v and error %v, want one", got, err)
 		}
+
+		b.rest()
+		_, _, err = c.Read(ctx, s, client.ReadConfig{})
+		testkit.Must(b.t, err)
 		if got := usage(); got.EgressRate < 1000 {
-			b.t.Errorf("load after a poll of 64 KiB: got %+v, want its rate", got)
+			b.t.Errorf("load after a read of 64 KiB: got %+v, want its rate", got)
 		}
 
 		testkit.Must(b.t, b.Admin().DeleteStream(ctx, brokertest.Named("s")))
