@@ -3,7 +3,7 @@ version: "2"
 
 run:
   # Also lint the suites that need a build tag, such as `make conformance`, `make test-chaos` and `make e2e`.
-  build-tags: [chaos, chart, compat, conformance, controllers, e2e, install, kafka, kafkapeers, newcomer, synctests]
+  build-tags: [chaos, chart, compat, conformance, controllers, e2e, install, kafka, kafkapeers, newcomer, scaling, synctests]
   modules-download-mode: readonly
 
 linters:
