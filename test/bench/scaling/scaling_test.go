@@ -32,7 +32,7 @@ const (
 	warmUp         = time.Second
 	minRepetitions = 3
 	// stepTimeout limits the growth of a setting, and the preparation and measurement of a row.
-	stepTimeout = 4 * time.Minute
+	stepTimeout = 8 * time.Minute
 )
 
 // result has a row's CPU time per repetition at each size that was measured.
