@@ -25,8 +25,8 @@ var (
 
 const (
 	growth = 10
-	// A row's cost is the median of its rounds. One garbage collection of a large heap, or one sweep of a periodic loop,
-	// can cost as much as a round.
+	// A row's cost is that of its cheapest round. One garbage collection of a large heap, or one sweep of a periodic
+	// loop, can cost more than the repetitions of several rounds.
 	defaultRounds, defaultRoundTime = 5, 600 * time.Millisecond
 	// A warm-up lasts for warmUp and minRepetitions. It includes work that is done once, such as building an index.
 	warmUp         = time.Second
@@ -97,8 +97,7 @@ func (r *row) measure(e *env) time.Duration {
 		costs[i] = (e.cpuTime() - before) / time.Duration(n)
 	}
 	e.t.Logf("CPU per repetition in each round: %v", costs)
-	slices.Sort(costs)
-	return costs[len(costs)/2]
+	return slices.Min(costs)
 }
 
 // repeat runs op for a duration, or limit times if that is sooner and not 0. It returns the number of repetitions.
