@@ -13,7 +13,7 @@
 //	peers table-staleness --duration 5m                # the age of the values that slow readers have
 //	peers kafka --warmup 1m [--felix bin/felix]        # franz-go against Apache Kafka or Felix
 //	peers kafka-replicated --warmup 2m --fsync         # the same with three brokers and compression
-//	peers wide-consumer --topics 50                    # one Kafka consumer of 5,000 partitions on Felix
+//	peers wide-consumer --topics 50 [--felix ""]       # one Kafka consumer of 5,000 partitions on Felix or Apache Kafka
 //	peers slow-kafka --consumers 1000                  # a healthy Kafka consumer beside slow ones; needs cgroups
 //	peers hand-over --pages 30000 --duration 30s       # WebSocket pages that spread from two relays to four
 //
