@@ -54,6 +54,9 @@ func (r *Reader) AtTenantLimit() bool {
 	return t.limit.Subscriptions != 0 && t.subscriptions >= t.limit.Subscriptions
 }
 
+// AuthorizedUntil returns the time from which Shard asks an external authorizer again, or zero if it never does.
+func (r *Reader) AuthorizedUntil() time.Time { return r.src.access().decision.Until }
+
 // Close releases the reader's share of the limits.
 func (r *Reader) Close() {
 	r.src.opened.tenant.removeSubscription()

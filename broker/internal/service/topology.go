@@ -17,6 +17,15 @@ func (s *Service) Brokers() []wire.Broker {
 	return slices.DeleteFunc(all, func(b wire.Broker) bool { return b.Addr == "" || leaving && b.NodeID == s.NodeID })
 }
 
+// RoutesChanged returns a channel that is closed when the leader or owner of any shard may have changed. It returns nil if
+// the Directory does not report that.
+func (s *Service) RoutesChanged() <-chan struct{} {
+	if table, ok := s.Directory.(interface{ Changed() <-chan struct{} }); ok {
+		return table.Changed()
+	}
+	return nil
+}
+
 // Owner describes the broker that serves shard i, whose handle is p. On a standalone broker, only Shard is set.
 func (s *Service) Owner(i int, p stream.Place) wire.ShardOwner {
 	o := wire.ShardOwner{Shard: uint32(i)}

@@ -46,7 +46,11 @@ func TestBusyConsumerIsSentToTheLeader(t *testing.T) {
 	})
 }
 
-func withOneGroup(cfg *broker.Config) { cfg.Cluster.Groups = 1 }
+func withOneGroup(cfg *broker.Config) {
+	if cfg.Cluster != nil {
+		cfg.Cluster.Groups = 1
+	}
+}
 
 func withSharedAddress(cfg *broker.Config) { cfg.Kafka.Advertise = "kafka.example.com:9092" }
 

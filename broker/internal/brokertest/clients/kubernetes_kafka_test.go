@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"testing"
 	"time"
 
@@ -89,4 +90,25 @@ func TestKafkaRequestsFollowRBAC(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestFetchSessionNoticesAWithdrawnRBACPermission(t *testing.T) {
+	const ttl, permission = time.Millisecond, "dev:app subscribe felixstreams team/orders"
+	c := startKubeAPI(t)
+	n := startNode(t, c.withAuth(ttl), func(cfg *broker.Config) { cfg.Kafka = &broker.Kafka{Listen: "127.0.0.1:0", Plaintext: true} })
+	c.allow(true, "felix:operator manage felixbrokers prod/broker", "felix:operator manage felixstreams dev/owned", permission)
+	operator := n.http()
+	operator.Token = kubeToken("felix:operator")
+	_, _, err := operator.CreateStream(n.ctx(), admin.StreamSpec{Name: brokertest.Named("owned"), Owner: admin.Owner{Namespace: "team", Name: "orders", UID: "1"}}, "")
+	testkit.Must(t, err)
+	socket, err := net.Dial("tcp", n.broker.KafkaAddr().String())
+	testkit.Must(t, err)
+	defer socket.Close()
+	consumer := &rawConn{Conn: socket, t: t}
+	wantCode(t, consumer.authenticate("PLAIN", "\x00dev\x00"+kubeToken("dev:app")).ErrorCode, nil)
+	s, full := consumer.openSession(fetchRequest("owned", 0, 0))
+	equal(t, "full response", s.news(full), "owned/0 0..0")
+	c.allow(false, permission)
+	time.Sleep(2 * ttl) // the decision expires
+	equal(t, "news without the permission", s.news(s.poll(0)), "owned/0 TOPIC_AUTHORIZATION_FAILED")
 }

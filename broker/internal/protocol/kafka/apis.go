@@ -11,7 +11,7 @@ import (
 // maxRequestBytes is the default size limit of a request.
 const maxRequestBytes = 512 << 10
 
-// maxWideBytes limits a Fetch request, which names all of a consumer's topics. A small memory budget lowers it.
+// maxWideBytes limits a full Fetch request, which names all of a consumer's topics. A small memory budget lowers it.
 const maxWideBytes = 2 << 20
 
 // api is a request type that the listener serves.

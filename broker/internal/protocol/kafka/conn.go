@@ -80,6 +80,8 @@ type conn struct {
 
 	locating, polling sharedTimeout // limit the two phases of a fetch
 	longPoll          *longPoll     // nil until the first fetch
+	sessionSlot       sessionSlot
+	mayHaveSession    bool // whether sessionSlot was filled; an eviction may have emptied it since
 	quota             service.FetchQuota
 	unsentLimit       int // the socket's limit on unsent bytes, or 0 for the system's default
 
@@ -139,6 +141,7 @@ func (c *conn) serve() {
 	defer c.unconfirmed.probes.Wait()
 	defer c.cancel() // ends the probes
 	defer c.readers.closeAll()
+	defer c.closeSession()
 	defer func() { c.longPoll.close() }()
 	c.retrier = c.svc.NewRetrier()
 	defer c.retrier.Close()

@@ -7,6 +7,7 @@
 //   - Responses are sent in request order.
 //   - Every broker serves every partition. It forwards produced batches and fetches from a fed shard if necessary.
 //   - A record batch is validated completely before any of its records is published.
+//   - An incremental fetch returns the records of a full fetch of its session. A session belongs to one connection.
 //
 // # Concurrency
 //

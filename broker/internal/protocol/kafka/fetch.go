@@ -3,14 +3,11 @@ package kafka
 import (
 	"context"
 	"math"
-	"net"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 )
@@ -25,11 +22,6 @@ const (
 	errorWait = 100 * time.Millisecond
 	// turnWait limits the wait of a fetch whose partitions take turns, because it watches only those of the last turn.
 	turnWait = 500 * time.Millisecond
-	// minVectoredBytes is the size from which a batch is written directly from the cache. A smaller one is cheaper to copy.
-	minVectoredBytes = 4 << 10
-	// unprovenUnsentBytes limits the kernel's queue for a response that the consumer may be slow to read. The write then
-	// blocks instead, so that the response stays charged to the consumer's quota.
-	unprovenUnsentBytes = 16 << 10
 )
 
 var _ = handle(4, 12, (*conn).fetch).allowWide()
@@ -38,7 +30,9 @@ var _ = handle(4, 12, (*conn).fetch).allowWide()
 type fetchedPartition struct {
 	topic  string
 	index  int32
-	reader *partitionReader // nil after an error
+	from   int64             // the requested offset
+	member *sessionPartition // nil without a session
+	reader *partitionReader  // nil after an error
 	code   int16
 	bounds stream.Bounds
 
@@ -54,8 +48,9 @@ type fetchedPartition struct {
 	full     bool // whether more records exist than fit
 }
 
-func (f *fetch) fail(p *fetchedPartition, err error) {
-	if isOutage(err) && time.Since(f.began) > errorWait {
+// fail records a partition's error. began is when the fetch started to work on the partition.
+func (f *fetch) fail(p *fetchedPartition, err error, began time.Time) {
+	if isOutage(err) && time.Since(began) > errorWait {
 		f.c.outages.add(topicPartition{p.topic, p.index})
 	}
 	if p.reader != nil {
@@ -72,7 +67,8 @@ func (f *fetch) fail(p *fetchedPartition, err error) {
 // fetch is a Fetch request in progress.
 type fetch struct {
 	c          *conn
-	partitions []fetchedPartition // in the order of the request
+	session    *fetchSession      // nil if there is none
+	partitions []fetchedPartition // in the order of the request, unless that is incremental
 	began      time.Time
 	rack       string
 	codecs     codecSet // the codecs that the response may contain
@@ -87,21 +83,28 @@ type fetch struct {
 }
 
 func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
-	if req.SessionEpoch > 0 { // an incremental request needs a session, and none is ever created
+	f := &fetch{c: c, began: time.Now(), rack: req.Rack, codecs: c.fetchCodecs(req.Version), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
+	var rejection *kerr.Error
+	if f.session, rejection = c.useSession(req, f.began); rejection != nil { // the client then sends a full request
 		resp := kmsg.NewPtrFetchResponse()
-		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
+		resp.ErrorCode = rejection.Code
 		return resp
 	}
-	f := &fetch{c: c, began: time.Now(), rack: req.Rack, codecs: c.fetchCodecs(req.Version), maxBytes: min(int(req.MaxBytes), maxFetchBytes)}
 	c.quota.Begin(&c.session, f.began, c.queue.HasUnsent())
 	wait := min(time.Duration(req.MaxWaitMillis)*time.Millisecond, service.MaxReaderWait)
 	ctx := c.polling.get(c.ctx, max(wait, 0)+service.RequestTimeout)
+	c.readers.beginFetch()
 	f.list(req)
 	if f.open(ctx); c.readers.limited {
 		wait = min(wait, turnWait)
 	}
 	f.poll(ctx, int(req.MinBytes), wait)
 	f.handBack()
+	c.svc.Metrics.Kafka.VisitedPartitions.Add(float64(len(f.partitions)))
+	if f.session != nil {
+		f.endVisits(isIncremental(req))
+		defer func() { c.srv.sessions.release(&c.sessionSlot, time.Now()) }()
+	}
 	sentAt := time.Now()
 	err := f.respond(req)
 	if c.quota.End(f.bytes, sentAt); err != nil {
@@ -110,19 +113,36 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 	return responseHandled
 }
 
-// list adds the partitions of the request.
+// list adds the partitions that the fetch visits first.
 func (f *fetch) list(req *kmsg.FetchRequest) {
+	f.overhead = responseOverhead
+	if f.session != nil {
+		f.listSession()
+		return
+	}
 	count := 0
 	for _, topic := range req.Topics {
-		count, f.overhead = count+len(topic.Partitions), f.overhead+len(topic.Topic)+8
+		count += len(topic.Partitions)
 	}
-	f.partitions, f.overhead = make([]fetchedPartition, 0, count), f.overhead+64+48*count
+	f.partitions = make([]fetchedPartition, 0, count)
 	for _, topic := range req.Topics {
 		for _, wanted := range topic.Partitions {
-			p := fetchedPartition{topic: topic.Topic, index: wanted.Partition, next: uint64(wanted.FetchOffset), maxBytes: int(wanted.PartitionMaxBytes), preferred: -1}
-			f.partitions = append(f.partitions, p)
+			f.add(topicPartition{topic.Topic, wanted.Partition}, wanted.FetchOffset, wanted.PartitionMaxBytes)
 		}
 	}
+}
+
+// add appends a partition. The result is valid until the next call.
+func (f *fetch) add(key topicPartition, offset int64, maxBytes int32) *fetchedPartition {
+	n := len(f.partitions)
+	f.overhead += partitionOverhead
+	if n == 0 || f.partitions[n-1].topic != key.topic {
+		f.overhead += topicOverhead + len(key.topic)
+	}
+	f.partitions = append(f.partitions, fetchedPartition{
+		topic: key.topic, index: key.partition, from: offset, next: uint64(offset), maxBytes: int(maxBytes), preferred: -1,
+	})
+	return &f.partitions[n]
 }
 
 // inTurn returns the nth partition of the current turn.
@@ -132,12 +152,12 @@ func (f *fetch) inTurn(n int) *fetchedPartition { return &f.partitions[(f.first+
 // closes their readers, so that the others have a turn.
 func (f *fetch) open(ctx context.Context) {
 	rs, locating := &f.c.readers, f.c.locating.get(f.c.ctx, locateTimeout)
-	if rs.beginFetch(); rs.limited {
+	if rs.limited {
 		f.first, rs.limited = rs.rotation(len(f.partitions)), false
 	}
 	for range f.partitions {
 		p := f.inTurn(f.count)
-		r, err := f.c.openPartition(locating, p.topic, p.index, int64(p.next), f.zone())
+		err := f.openPartition(locating, p)
 		if err != nil && isReaderLimit(err) && len(rs.open) > 0 {
 			f.collect(ctx)
 			for n := range f.count {
@@ -148,12 +168,22 @@ func (f *fetch) open(ctx context.Context) {
 			if time.Since(f.began) < service.MaxReaderWait { // on a fed shard, opening each partition takes a round trip
 				locating = f.c.locating.get(f.c.ctx, locateTimeout)
 			}
-			r, err = f.c.openPartition(locating, p.topic, p.index, int64(p.next), f.zone())
+			err = f.openPartition(locating, p)
 		}
-		if p.reader, f.count = r, f.count+1; err != nil {
-			f.fail(p, err)
+		f.count++
+		if err != nil {
+			f.fail(p, err, f.began)
 		}
 	}
+}
+
+// openPartition sets p's reader. In a session, it arms the reader before the shard is read, so that no commit is missed.
+func (f *fetch) openPartition(ctx context.Context, p *fetchedPartition) (err error) {
+	p.reader, err = f.c.openPartition(ctx, p.topic, p.index, p.from, f.zone())
+	if err == nil && f.session != nil {
+		p.reader.armed.Store(true)
+	}
+	return err
 }
 
 // poll collects records until there are minBytes of them, a partition has failed or the wait has passed.
@@ -165,6 +195,7 @@ func (f *fetch) poll(ctx context.Context, minBytes int, wait time.Duration) {
 	f.setWaiter(c.longPoll)
 	defer f.setWaiter(nil)
 	for began := time.Now(); ; {
+		f.openWoken()
 		full, failed := f.collect(ctx)
 		if failed {
 			wait = min(wait, errorWait)
@@ -186,6 +217,9 @@ func (f *fetch) poll(ctx context.Context, minBytes int, wait time.Duration) {
 }
 
 func (f *fetch) setWaiter(waiter *longPoll) {
+	if f.session != nil {
+		f.c.readers.woken.waiter.Store(waiter)
+	}
 	for i := range f.partitions {
 		if r := f.partitions[i].reader; r != nil {
 			r.waiter.Store(waiter)
@@ -207,7 +241,7 @@ func (f *fetch) collect(ctx context.Context) (full, failed bool) {
 				err = f.recheckOffset(ctx, p)
 			}
 			if err != nil {
-				f.fail(p, err)
+				f.fail(p, err, f.began)
 			}
 		}
 		full, failed = full || p.full, failed || p.reader == nil
@@ -319,108 +353,4 @@ func (f *fetch) charge(size int) bool {
 		return f.c.quota.GrowFirst(f.overhead + size)
 	}
 	return f.c.quota.Grow(f.overhead + f.bytes + size)
-}
-
-// vectored reports whether b is written from the cache, instead of being copied into the response buffer.
-func (b *encodedBatch) vectored() bool { return len(b.data) >= minVectoredBytes }
-
-// respond encodes the response itself, because package kmsg would need each partition's batches copied into one slice.
-func (f *fetch) respond(req *kmsg.FetchRequest) error {
-	v, flexible, size := req.Version, req.IsFlexible(), f.bytes+f.overhead
-	owner := f.c.quota.Owner()
-	if f.bytes <= service.RequestOverhead && f.overhead > service.RequestOverhead { // otherwise the quota includes the overhead
-		if e := f.c.session.ReserveResponse(int64(size)); e != nil {
-			return e
-		}
-		defer f.c.session.ReleaseResponse(int64(size))
-		owner = f.c.session.ResponseOwner()
-	}
-	buf := bufpool.Take(size - f.vectoredBytes)
-	defer buf.Give()
-	appendLen, appendString, noTags := kbin.AppendArrayLen, kbin.AppendString, ""
-	if flexible {
-		appendLen, appendString, noTags = kbin.AppendCompactArrayLen, kbin.AppendCompactString, "\x00"
-	}
-	out := kbin.AppendInt32(appendResponseHeader(buf.B, f.c.header.correlationID, flexible), 0) // throttle time
-	if v >= 7 {
-		out = kbin.AppendInt32(kbin.AppendInt16(out, 0), 0) // error code and session ID
-	}
-	out = appendLen(out, len(req.Topics))
-	var frame vectoredFrame // the response before out
-	_, isTCP := f.c.raw.Conn.(*net.TCPConn)
-	rest := f.partitions
-	for _, topic := range req.Topics {
-		out = appendLen(appendString(out, topic.Topic), len(topic.Partitions))
-		for i := range topic.Partitions {
-			p := &rest[i]
-			end, oldest := int64(p.bounds.End), int64(p.bounds.Oldest)
-			if p.code != 0 {
-				end, oldest = -1, -1
-			} else if from := topic.Partitions[i].FetchOffset; from < oldest && oldest == end && p.bytes == 0 {
-				end, oldest = from, from // only removed control records follow, so the client has reached the end
-			}
-			out = kbin.AppendInt16(kbin.AppendInt32(out, p.index), p.code)
-			if out = kbin.AppendInt64(kbin.AppendInt64(out, end), end); v >= 5 { // high watermark and last stable offset
-				out = kbin.AppendInt64(out, oldest)
-			}
-			if out = appendLen(out, 0); v >= 11 { // aborted transactions
-				out = kbin.AppendInt32(out, p.preferred)
-			}
-			if out = appendLen(out, p.bytes); isTCP && f.c.srv.cfg.TLS == nil {
-				f.c.srv.batches.files.noteFetch(p.batches)
-			}
-			f.c.svc.CountDelivery(p.shard, service.Delivery{Bytes: p.bytes, Records: p.records})
-			for _, b := range p.batches {
-				if b.vectored() {
-					frame.addBytes(out)
-					frame.addBatch(b)
-					out = out[len(out):]
-				} else {
-					out = append(out, b.data...)
-				}
-			}
-			out = append(out, noTags...)
-		}
-		out, rest = append(out, noTags...), rest[len(topic.Partitions):]
-	}
-	f.c.svc.Metrics.Kafka.FetchedBytes.Add(float64(f.bytes))
-	if out = append(out, noTags...); frame.size == 0 && len(out) <= maxTLSRecordBytes {
-		return f.c.write(setSize(out))
-	}
-	frame.addBytes(out)
-	limit := 0
-	if !f.c.quota.Proven(f.bytes) {
-		limit, frame.spans = unprovenUnsentBytes, nil // a corked socket could hold back more than the limit
-	}
-	return f.c.writeLimited(&frame, owner, limit)
-}
-
-// writeLimited is like writeVectored, with a limit on the socket's unsent bytes, or 0 for the system's default.
-func (c *conn) writeLimited(frame *vectoredFrame, owner *service.Budget, limit int) error {
-	if limit != c.unsentLimit {
-		c.unsentLimit = limit
-		c.raw.LimitUnsent(limit)
-	}
-	if limit > 0 {
-		defer c.liftUnsentLimitLater()()
-	}
-	return c.writeVectored(frame, owner)
-}
-
-// liftUnsentLimitLater lets the kernel queue the rest of a response after half of the write timeout, unless memory is
-// short. A consumer that prefetches can then pause for longer than the timeout. Call stop after the write.
-func (c *conn) liftUnsentLimitLater() (stop func()) {
-	done := make(chan struct{})
-	timer := time.AfterFunc(c.srv.cfg.WriteTimeout/2, func() {
-		defer close(done)
-		if !c.queue.UnderPressure() {
-			c.unsentLimit = 0
-			c.raw.LimitUnsent(0)
-		}
-	})
-	return func() {
-		if !timer.Stop() {
-			<-done
-		}
-	}
 }

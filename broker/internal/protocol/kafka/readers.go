@@ -39,6 +39,7 @@ type partitionReader struct {
 	fedPosition
 
 	name      stream.Name
+	partition int32
 	lastFetch int // value of partitionReaders.fetches at the last use
 	usedAt    time.Time
 
@@ -49,12 +50,23 @@ type partitionReader struct {
 
 	// The reader watches its shard between fetches too, because each Watch and Unwatch copies the shard's list of watchers.
 	waiter atomic.Pointer[longPoll] // nil unless a fetch is collecting records
+
+	// A fetch session arms the reader. The next wake-up disarms it and adds its partition to woken.
+	armed atomic.Bool
+	woken *wakeQueue
 }
 
 // Wake implements stream.Waker.
 func (r *partitionReader) Wake() {
+	r.notifySession()
 	if p := r.waiter.Load(); p != nil {
 		p.wake()
+	}
+}
+
+func (r *partitionReader) notifySession() {
+	if r.armed.Load() && r.armed.Swap(false) { // the load spares other readers a write
+		r.woken.add(topicPartition{r.name.Stream, r.partition})
 	}
 }
 
@@ -75,6 +87,7 @@ type partitionReaders struct {
 	limited bool                           // whether the partitions of the last fetch had to take turns
 	fetches int
 	sweptAt time.Time
+	woken   wakeQueue
 }
 
 func (rs *partitionReaders) beginFetch() {
@@ -84,7 +97,7 @@ func (rs *partitionReaders) beginFetch() {
 	if rs.fetches++; time.Since(rs.sweptAt) > readerIdleTime {
 		rs.sweptAt = time.Now()
 		clear(rs.parked)
-		rs.closeIf(func(r *partitionReader) bool { return time.Since(r.usedAt) > readerIdleTime })
+		rs.closeIf(func(r *partitionReader) bool { return !r.armed.Load() && time.Since(r.usedAt) > readerIdleTime })
 	}
 }
 
@@ -94,6 +107,7 @@ func (rs *partitionReaders) closeIf(unused func(*partitionReader) bool) {
 			return false
 		}
 		r.setShard(nil)
+		r.notifySession() // the partition is no longer watched
 		r.Close()
 		return true
 	})
@@ -102,6 +116,13 @@ func (rs *partitionReaders) closeIf(unused func(*partitionReader) bool) {
 func (rs *partitionReaders) closeAll() {
 	rs.closeIf(func(*partitionReader) bool { return true })
 	rs.open = nil
+}
+
+// disarm lets the reader of a partition that has left the session become idle.
+func (rs *partitionReaders) disarm(key topicPartition) {
+	if r := rs.open[key]; r != nil {
+		r.armed.Store(false)
+	}
 }
 
 // rotation returns the index below n at which the current fetch starts. Steps of the golden ratio spread consecutive
@@ -133,7 +154,8 @@ func (c *conn) reader(name stream.Name, partition int32) (*partitionReader, erro
 		if e != nil {
 			return nil, e
 		}
-		if r = (&partitionReader{Reader: opened, fedPosition: rs.parked[key], name: name}); rs.open == nil {
+		r = &partitionReader{Reader: opened, fedPosition: rs.parked[key], name: name, partition: partition, woken: &rs.woken}
+		if rs.open == nil {
 			rs.open = make(map[topicPartition]*partitionReader)
 		}
 		rs.open[key] = r

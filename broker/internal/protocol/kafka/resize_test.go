@@ -6,10 +6,12 @@ import (
 
 	"felix.dev/felix/broker/internal/base/memory"
 	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/metrics"
 )
 
 func TestLimitsFollowAResize(t *testing.T) {
 	var svc service.Service
+	svc.Metrics = new(metrics.Metrics)
 	svc.Memory = memory.New(384<<20, slog.New(slog.DiscardHandler))
 	s := NewServer(&svc, nil, &Config{})
 	defer s.batches.close()

@@ -77,6 +77,7 @@ type Server struct {
 	maxRequestBytes *memory.Share
 	maxListBytes    *memory.Share
 	batches         *batchCache
+	sessions        *sessionCache
 	rejections      recentRejections
 	closures        recentRejections
 }
@@ -85,6 +86,7 @@ type Server struct {
 func NewServer(svc *service.Service, socket net.Listener, cfg *Config) *Server {
 	return &Server{
 		cfg: *cfg, svc: svc, socket: socket, batches: newBatchCache(svc.Memory),
+		sessions:        newSessionCache(svc.Memory, &svc.Metrics.Kafka),
 		maxRequestBytes: svc.Memory.Share(maxProduceBytes, 8).AtLeast(wire.MaxPayload + maxRequestBytes),
 		maxWideBytes:    svc.Memory.Share(maxWideBytes, 4*decodingFactor).AtLeast(maxRequestBytes),
 		maxReaderBytes:  svc.Memory.Share(maxReaderBytes, 8),
