@@ -281,6 +281,8 @@ func (s *transcript) record(path string, v reflect.Value) {
 				s.fields[path+"."+name] = "NONE"
 			case name == "Brokers" || name == "Replicas" || name == "ISR" || name == "OfflineReplicas": // brokers generate the IDs
 				s.fields[path+"."+name] = fmt.Sprint(value.Len(), " brokers")
+			case name == "SessionID": // brokers generate the IDs
+				s.fields[path+"."+name] = fmt.Sprint("set: ", value.Int() != 0)
 			case name == "RecordBatches":
 				s.fields[path+"."+name] = describeBatches(s.t, value.Bytes())
 			case strings.HasPrefix(path, "Produce") && name == "LogStartOffset": // Felix always reports -1, which means unknown

@@ -284,6 +284,40 @@ func fetch(topic string, partition int32, offset int64) *kmsg.FetchRequest {
 	return req
 }
 
+// fetchSessionScript uses one partition, because a session belongs to one broker.
+func (c connection) fetchSessionScript() {
+	c.create("session", 1)
+	c.do("", produce("session", 0, batch(values("a"), nil)))
+	consumer := c
+	if c.cluster != nil {
+		consumer = c.connectTo(c.leader("session", 0))
+	}
+	var id, epoch int32
+	next := func(step string, change func(*kmsg.FetchRequest)) {
+		req := fetch("session", 0, 0)
+		req.SessionID, req.SessionEpoch = id, epoch
+		change(req)
+		if resp := as[*kmsg.FetchResponse](c.t, consumer.do("session: "+step, req)); resp.ErrorCode == 0 {
+			id, epoch = resp.SessionID, epoch+1
+		}
+	}
+	unchanged := func(r *kmsg.FetchRequest) { r.Topics = nil }
+	seek := func(offset int64) func(*kmsg.FetchRequest) {
+		return func(r *kmsg.FetchRequest) { r.Topics[0].Partitions[0].FetchOffset = offset }
+	}
+	next("create", seek(0))
+	next("same offset", unchanged)
+	next("at the end", seek(1))
+	next("no news", unchanged)
+	c.do("", produce("session", 0, batch(values("b"), nil)))
+	next("new record", unchanged)
+	next("after the end", seek(9))
+	next("still after the end", unchanged)
+	next("back at the end", seek(2))
+	next("wrong epoch", func(r *kmsg.FetchRequest) { r.SessionEpoch++ })
+	next("close", func(r *kmsg.FetchRequest) { r.SessionEpoch = -1 })
+}
+
 func (c connection) fetchScript() {
 	c.create("fetch", 2)
 	c.do("all fields", produce("fetch", 0, batch([]kmsg.Record{
@@ -313,6 +347,8 @@ func (c connection) fetchScript() {
 	with("unknown session", 0, func(r *kmsg.FetchRequest) { r.SessionID, r.SessionEpoch = 7, 1 })
 	with("close an unknown session", 0, func(r *kmsg.FetchRequest) { r.SessionID, r.SessionEpoch = 7, -1 })
 	with("no partitions", 0, func(r *kmsg.FetchRequest) { r.Topics = nil })
+
+	c.connect().fetchSessionScript()
 
 	poll, waiting := fetch("fetch", 1, 0), c.connect()
 	poll.MinBytes, poll.MaxWaitMillis = 1, 60_000
