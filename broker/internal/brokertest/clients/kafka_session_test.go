@@ -257,6 +257,30 @@ func TestFetchSessionOnAFollower(t *testing.T) {
 	}, withOneGroup, inOwnZone, func(cfg *broker.Config) { cfg.Kafka.FollowerFetching = true })
 }
 
+// A broker that is cut off learns from the visits which of its clients need the shards that it cannot reach.
+func TestFetchSessionVisitsAllPartitionsWhileItsBrokerIsCutOff(t *testing.T) {
+	simulateKafka(t, 3, func(t *testing.T, f *kafkaFixture) {
+		f.createStream("t", 3, durable)
+		f.AwaitInSync()
+		req := fetchRequest("t", 0, 0)
+		c := f.login("n1", f.Token)
+		metadata := c.metadata("t")
+		for _, p := range metadata.Topics[0].Partitions {
+			for _, b := range metadata.Brokers {
+				if b.NodeID == p.Leader && fmt.Sprint(b.Host, ":", b.Port) == f.Node("n1").Config.Kafka.Advertise {
+					req.Topics[0].Partitions[0].Partition = p.Partition
+				}
+			}
+		}
+		s, _ := c.openSession(req)
+		f.cutOff(f.Node("n1"))
+		s.settle()
+		before := f.metric("n1", visitedPartitions)
+		equal(t, "news of a local shard", s.news(s.poll(0)), "")
+		equal(t, "visited partitions", f.metric("n1", visitedPartitions)-before, 1)
+	})
+}
+
 func TestQuietPartitionKeepsItsFeed(t *testing.T) {
 	simulateKafka(t, 1, func(t *testing.T, f *kafkaFixture) {
 		f.createStream("t", 1)
