@@ -34,7 +34,10 @@ import (
 	"felix.dev/felix/internal/base/iolock"
 )
 
-var _ service.StandbyDirectory = (*registry.Registry)(nil)
+var (
+	_ service.StandbyDirectory   = (*registry.Registry)(nil)
+	_ service.NamespaceDirectory = (*registry.Registry)(nil)
+)
 
 // Broker is a running broker. Start creates it, and Shutdown must be called to release its resources.
 type Broker struct {

@@ -91,7 +91,7 @@ func (s *Service) recentAddition(st *stream.Stream, index uint32, shard *stream.
 
 // kafkaGroupsBefore returns the groups that have a position on a shard that is older than the addition.
 func (s *Service) kafkaGroupsBefore(ctx context.Context, st *stream.Stream, addition wire.ShardAddition) ([]string, error) {
-	older := slices.DeleteFunc(s.kafkaOffsetShards(func(n stream.Name) bool { return n == st.Name }), func(k shardRef) bool {
+	older := slices.DeleteFunc(s.kafkaOffsetShards(slices.Values([]*stream.Stream{st}), ""), func(k shardRef) bool {
 		return k.index >= addition.From
 	})
 	var mu sync.Mutex

@@ -215,7 +215,7 @@ func serveKafkaGroup(ctx context.Context, c *Call, m *wire.KafkaGroup) (wire.Mes
 // allKafkaGroups combines the coordinator's groups with those that have offsets, or returns a Kafka error code.
 func (s *Service) allKafkaGroups(ctx context.Context, m *wire.KafkaGroup, stored map[string]storedKafkaGroup) (map[string]wire.KafkaGroupInfo, int16) {
 	ns := kafkagroups.Namespace{Tenant: m.TenantID, Namespace: m.Namespace}
-	active, code := s.kafkaGroups.Active(ctx, ns)
+	active, code := s.kafkaGroups.Active(ctx, ns, m.Group)
 	all := s.kafkaGroups.Emptied(ns)
 	maps.Copy(all, active)
 	for name, g := range stored {

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"slices"
 	"sync"
@@ -101,13 +102,13 @@ func (k shardRef) group(name string) wire.GroupRef {
 	return wire.GroupRef{StreamRef: k.StreamRef, Shard: k.index, Group: name}
 }
 
-// kafkaOffsetShards returns the shards that can store offsets of Kafka groups, in the streams that match.
-func (s *Service) kafkaOffsetShards(match func(stream.Name) bool) (shards []shardRef) {
+// kafkaOffsetShards returns the shards of the streams that may store an offset of a group, or of any if group is empty.
+func (s *Service) kafkaOffsetShards(streams iter.Seq[*stream.Stream], group string) (shards []shardRef) {
 	if !s.Capabilities.Enabled(capability.KafkaOffsets) {
 		return nil
 	}
-	for st := range s.existingStreams {
-		if st.Durability == stream.Memory || st.Durability == stream.Postgres || !match(st.Name) {
+	for st := range streams {
+		if st.Durability == stream.Memory || st.Durability == stream.Postgres {
 			continue
 		}
 		for i, place := range st.Places() {
@@ -115,7 +116,8 @@ func (s *Service) kafkaOffsetShards(match func(stream.Name) bool) (shards []shar
 				shards = append(shards, shardRef{st.Name.Ref(), uint32(i), shardHost{}})
 				continue
 			}
-			switch _, leader := place.Here(); {
+			switch shard, leader := place.Here(); {
+			case leader == nil && s.lacksKafkaOffset(st, uint32(i), shard, group):
 			case leader == nil:
 				shards = append(shards, shardRef{st.Name.Ref(), uint32(i), shardHost{local: true}})
 			case !leader.Lost:
@@ -124,6 +126,19 @@ func (s *Service) kafkaOffsetShards(match func(stream.Name) bool) (shards []shar
 		}
 	}
 	return shards
+}
+
+// lacksKafkaOffset reports whether a request to a local shard is certain to find no offset. A Quorum shard would first have
+// to confirm its leadership, and an added shard to inherit offsets.
+func (s *Service) lacksKafkaOffset(st *stream.Stream, index uint32, shard *stream.Shard, group string) bool {
+	if st.Durability != stream.Durable {
+		return false
+	}
+	if _, inherits := s.recentAddition(st, index, shard); inherits {
+		return false
+	}
+	view, err := shard.LocalState()
+	return err == nil && !kafkagroups.HasOffset(view.State, group)
 }
 
 // eachShard calls f concurrently for all shards, and returns the first error other than that of a deleted stream.
@@ -161,7 +176,7 @@ type storedKafkaGroup struct {
 }
 
 // storedKafkaGroups returns the shards that store an offset of each group in m's namespace, or only of m.Group if it is
-// set. It asks every shard of the namespace, and also returns those that it could not read, by stream.
+// set. It asks every shard that may have one, and also returns those that it could not read, by stream.
 func (s *Service) storedKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (stored map[string]storedKafkaGroup, unread map[string][]uint32) {
 	ctx, cancel := context.WithTimeout(ctx, offsetSearchTimeout)
 	defer cancel()
@@ -185,7 +200,7 @@ func (s *Service) storedKafkaGroups(ctx context.Context, m *wire.KafkaGroup) (st
 		return err
 	}
 	byHost := make(map[shardHost][]shardRef) // the shards of a broker that is down must not delay the others
-	for _, k := range s.kafkaOffsetShards(func(n stream.Name) bool { return n.Tenant == m.TenantID && n.Namespace == m.Namespace }) {
+	for _, k := range s.kafkaOffsetShards(s.streamsIn(m.TenantID, m.Namespace), m.Group) {
 		byHost[k.host] = append(byHost[k.host], k)
 	}
 	var hosts sync.WaitGroup
@@ -206,7 +221,7 @@ func (s *Service) kafkaSweeper(ctx context.Context) func(time.Time) {
 		if previousTerm = term; !settled {
 			return
 		}
-		shards := s.kafkaOffsetShards(func(stream.Name) bool { return true })
+		shards := s.kafkaOffsetShards(s.existingStreams, "")
 		err := eachShard(shards, func(k shardRef) error { return s.expireKafkaOffsets(ctx, k, term) })
 		s.Background.Report(background.KafkaOffsetExpiry, "the coordinator", err)
 		if err != nil && ctx.Err() == nil {
@@ -221,7 +236,7 @@ func (s *Service) expireKafkaOffsets(ctx context.Context, k shardRef, term uint6
 	if len(offsets) == 0 {
 		return err
 	}
-	active, code := s.kafkaGroups.Active(ctx, kafkagroups.Namespace{Tenant: k.TenantID, Namespace: k.Namespace})
+	active, code := s.kafkaGroups.Active(ctx, kafkagroups.Namespace{Tenant: k.TenantID, Namespace: k.Namespace}, "")
 	if other, current := s.LocateKafkaCoordinator(); code != 0 || other != nil || current != term {
 		return nil // this broker no longer knows which groups are active
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -53,6 +54,20 @@ func (s *Session) KafkaTopics(ctx context.Context, namespace string) ([]wire.Kaf
 	return permittedTopics(ctx, s.principal, namespace, s.svc.localTopics(m))
 }
 
+// NamedKafkaTopics is like KafkaTopics for the given names, in their order. It is not for relays.
+func (s *Session) NamedKafkaTopics(ctx context.Context, namespace string, names []string) ([]wire.KafkaTopic, error) {
+	if e := s.requireCredentials(); e != nil {
+		return nil, e
+	}
+	var topics []wire.KafkaTopic
+	for _, name := range names {
+		if st := s.svc.existingStream(stream.Name{Tenant: s.principal.Tenant, Namespace: namespace, Stream: name}); st != nil {
+			topics = append(topics, s.svc.topicOf(st))
+		}
+	}
+	return permittedTopics(ctx, s.principal, namespace, topics)
+}
+
 // KafkaTopicCandidates returns the streams of a namespace regardless of permissions, so that a topic can be found by its
 // ID. A relay can return several entries for a name. The caller must authorize the session before it reveals an entry.
 func (s *Session) KafkaTopicCandidates(ctx context.Context, namespace string) []wire.KafkaTopic {
@@ -91,17 +106,54 @@ func (s *Service) existingStreams(yield func(*stream.Stream) bool) {
 	}
 }
 
+// NamespaceDirectory is a Directory that finds the streams of a namespace without visiting the others. It has the same
+// streams as existingStreams.
+type NamespaceDirectory interface {
+	ExistingIn(tenant, namespace string) iter.Seq[*stream.Stream]
+	// ExistingNamed returns nil if there is no such stream.
+	ExistingNamed(stream.Name) *stream.Stream
+}
+
+// streamsIn yields the existing streams of a namespace.
+func (s *Service) streamsIn(tenant, namespace string) iter.Seq[*stream.Stream] {
+	if directory, ok := s.Directory.(NamespaceDirectory); ok {
+		return directory.ExistingIn(tenant, namespace)
+	}
+	return func(yield func(*stream.Stream) bool) {
+		for st := range s.existingStreams {
+			if st.Name.Tenant == tenant && st.Name.Namespace == namespace && !yield(st) {
+				return
+			}
+		}
+	}
+}
+
+// existingStream returns nil if there is no such stream.
+func (s *Service) existingStream(name stream.Name) *stream.Stream {
+	if directory, ok := s.Directory.(NamespaceDirectory); ok {
+		return directory.ExistingNamed(name)
+	}
+	for st := range s.existingStreams {
+		if st.Name == name {
+			return st
+		}
+	}
+	return nil
+}
+
 // knownTopics returns the existing streams of a namespace, preceded on a relay by those of the last upstream list.
 func (s *Service) knownTopics(m *wire.KafkaTopicList) []wire.KafkaTopic {
 	last, _ := s.upstreamTopics.Load(wire.KafkaTopicList{TenantID: m.TenantID, Namespace: m.Namespace})
 	topics, _ := last.([]wire.KafkaTopic)
 	topics = slices.Clone(topics)
-	for st := range s.existingStreams {
-		if st.Name.Tenant == m.TenantID && st.Name.Namespace == m.Namespace {
-			topics = append(topics, wire.KafkaTopic{Name: st.Name.Stream, Shards: uint32(len(st.Places())), GroupIncarnation: s.TopicIncarnation(st)})
-		}
+	for st := range s.streamsIn(m.TenantID, m.Namespace) {
+		topics = append(topics, s.topicOf(st))
 	}
 	return topics
+}
+
+func (s *Service) topicOf(st *stream.Stream) wire.KafkaTopic {
+	return wire.KafkaTopic{Name: st.Name.Stream, Shards: uint32(len(st.Places())), GroupIncarnation: s.TopicIncarnation(st)}
 }
 
 // localTopics is like knownTopics, but returns one entry for each name, in order.

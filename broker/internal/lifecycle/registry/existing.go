@@ -19,14 +19,7 @@ func (r *Registry) AnyStored(match func(*catalog.Entry) bool) bool {
 // being restored or failed to open has nil shard handles.
 func (r *Registry) Existing(yield func(*stream.Stream) bool) {
 	for s := range r.All() {
-		st, spec := s.serving, &s.Entry.Spec
-		if s.Entry.Deleting || spec.Name.IsCache() {
-			continue
-		}
-		if st == nil {
-			st = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, make([]stream.Place, spec.Shards))
-		}
-		if !yield(st) {
+		if st := s.existing(); st != nil && !yield(st) {
 			return
 		}
 	}

@@ -28,11 +28,13 @@ func (c *conn) describeLogDirs(req *kmsg.DescribeLogDirsRequest) kmsg.Response {
 	}
 	ctx, cancel := c.adminContext(0)
 	defer cancel()
-	wanted := make(map[string][]int32)
+	wanted := make(map[topicPartition]bool)
 	for _, t := range req.Topics {
-		wanted[t.Topic] = append(wanted[t.Topic], t.Partitions...)
+		for _, partition := range t.Partitions {
+			wanted[topicPartition{t.Topic, partition}] = true
+		}
 	}
-	names, err := c.readableStreams(ctx, func(topic string) bool { return req.Topics == nil || len(wanted[topic]) > 0 })
+	names, err := c.readableStreams(ctx, req)
 	if err != nil && !errors.Is(err, auth.ErrTooManyStreams) {
 		return c.fail(err) // the failure is transient, and no code makes clients retry
 	}
@@ -45,7 +47,7 @@ func (c *conn) describeLogDirs(req *kmsg.DescribeLogDirsRequest) kmsg.Response {
 	for i, sizes := range c.srv.cfg.LogSizes(ctx, names, func(node string) bool { return view.serving(node) == view.self }) {
 		t := kmsg.DescribeLogDirsResponseDirTopic{Topic: names[i].Stream}
 		for _, shard := range slices.Sorted(maps.Keys(sizes)) {
-			if req.Topics == nil || slices.Contains(wanted[t.Topic], int32(shard)) {
+			if req.Topics == nil || wanted[topicPartition{t.Topic, int32(shard)}] {
 				t.Partitions = append(t.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: int32(shard), Size: sizes[shard]})
 			}
 		}
@@ -56,15 +58,30 @@ func (c *conn) describeLogDirs(req *kmsg.DescribeLogDirsRequest) kmsg.Response {
 	return resp
 }
 
-// readableStreams returns the streams of the selected topics that the session may read or manage.
-func (c *conn) readableStreams(ctx context.Context, selected func(topic string) bool) (names []catalog.Name, _ error) {
-	topics, err := c.session.KafkaTopics(ctx, c.namespace)
+// requestedTopics returns, in name order, the existing topics that a request selects and the session has a permission for.
+func (c *conn) requestedTopics(ctx context.Context, req *kmsg.DescribeLogDirsRequest) ([]wire.KafkaTopic, error) {
+	if req.Topics == nil {
+		return c.session.KafkaTopics(ctx, c.namespace)
+	}
+	var named []string
+	for _, t := range req.Topics {
+		if len(t.Partitions) > 0 {
+			named = append(named, t.Topic)
+		}
+	}
+	slices.Sort(named)
+	return c.session.NamedKafkaTopics(ctx, c.namespace, slices.Compact(named))
+}
+
+// readableStreams returns the streams of the requested topics that the session may read or manage.
+func (c *conn) readableStreams(ctx context.Context, req *kmsg.DescribeLogDirsRequest) (names []catalog.Name, _ error) {
+	topics, err := c.requestedTopics(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	for _, topic := range topics {
 		name, err := c.streamName(topic.Name)
-		if err != nil || !selected(topic.Name) {
+		if err != nil {
 			continue
 		}
 		_, denied := c.session.Authorize(auth.StreamRead, service.StreamTarget(name))

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"time"
 
@@ -45,7 +44,7 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 		c.refreshTopic(topic, time.Now().Before(refreshUntil))
 		return c.topicMetadata(ctx, topic, create, view)
 	}
-	var names map[[16]byte]string
+	byID := topicFinder{c: c, describe: func(topic string) kmsg.MetadataResponseTopic { return describe(topic, false) }}
 	seen, seenIDs := make(map[string]bool), make(map[[16]byte]bool) // repeating a topic must not multiply the response
 	for _, wanted := range req.Topics {
 		switch id := wanted.TopicID; {
@@ -55,39 +54,11 @@ func (c *conn) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 				resp.Topics = append(resp.Topics, describe(*wanted.Topic, !c.deleted.take(*wanted.Topic) && create))
 			}
 		case !seenIDs[id]:
-			if seenIDs[id] = true; names == nil {
-				names = c.topicNamesByID(ctx)
-			}
-			var t kmsg.MetadataResponseTopic
-			if name, ok := names[id]; ok {
-				t = describe(name, false)
-			}
-			resp.Topics = append(resp.Topics, resultForID(id, &t))
+			seenIDs[id] = true
+			resp.Topics = append(resp.Topics, byID.find(ctx, id))
 		}
 	}
 	return resp
-}
-
-func (c *conn) topicNamesByID(ctx context.Context) map[[16]byte]string {
-	names := make(map[[16]byte]string)
-	for _, topic := range c.session.KafkaTopicCandidates(ctx, c.namespace) {
-		if topic.GroupIncarnation != "" {
-			names[topicID(topic.Name, topic.GroupIncarnation)] = topic.Name
-		}
-	}
-	return names
-}
-
-// resultForID returns t if it describes the topic with the ID. Otherwise it returns an error that reveals no name.
-func resultForID(id [16]byte, t *kmsg.MetadataResponseTopic) kmsg.MetadataResponseTopic {
-	if t.Topic != nil && t.TopicID == id {
-		return *t
-	}
-	failed := kmsg.NewMetadataResponseTopic()
-	if failed.TopicID, failed.ErrorCode = id, t.ErrorCode; t.ErrorCode == 0 || t.ErrorCode == kerr.UnknownTopicOrPartition.Code {
-		failed.ErrorCode = kerr.UnknownTopicID.Code
-	}
-	return failed
 }
 
 // allTopics describes the topics that the session has a permission for. A relay does not open them.
@@ -180,13 +151,3 @@ func (c *conn) noteUnservedPartitions(st *stream.Stream, partitions []kmsg.Metad
 func (c *conn) isRelay() bool { return c.svc.RelayID != "" }
 
 func (c *conn) createsTopics() bool { return c.srv.cfg.AutoCreateTopics && !c.isRelay() }
-
-// topicID returns a topic's ID, or zero if the incarnation is unknown. Postgres streams can have equal incarnations, so
-// the ID also depends on the name.
-func topicID(topic, incarnation string) [16]byte {
-	if incarnation == "" {
-		return [16]byte{}
-	}
-	sum := sha256.Sum256([]byte(topic + "/" + incarnation))
-	return [16]byte(sum[:16])
-}

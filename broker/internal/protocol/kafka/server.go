@@ -78,6 +78,7 @@ type Server struct {
 	maxListBytes    *memory.Share
 	batches         *batchCache
 	sessions        *sessionCache
+	topicHints      topicHints
 	rejections      recentRejections
 	closures        recentRejections
 }

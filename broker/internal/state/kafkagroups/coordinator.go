@@ -68,7 +68,7 @@ type Coordinator struct {
 	mu               sync.Mutex
 	backlog          *backlog // nil until the term's groups are loaded
 	wanted           bool     // whether a request has waited for the load
-	groups           map[groupKey]*entry
+	groups           groupTable
 	emptied          emptiedGroups
 	term             uint64
 	notBefore        time.Time // end of the term's rejoinWindow
@@ -86,7 +86,7 @@ func NewCoordinator(budget *memory.Budget, store *Store, log *slog.Logger, track
 	}
 	c := &Coordinator{
 		memory: budget, leads: leads, store: store, log: log, background: tracker, work: make(chan struct{}, 1),
-		groups: make(map[groupKey]*entry), tenants: make(map[string]int64),
+		groups: make(groupTable), tenants: make(map[string]int64),
 	}
 	c.nextEpoch(time.Now())
 	return c
@@ -154,13 +154,13 @@ func revealsChange(m *wire.KafkaGroup, r *result) bool {
 
 // execute is the part of step that holds mu.
 func (c *Coordinator) execute(key groupKey, m *wire.KafkaGroup) (r result, changed <-chan struct{}) {
-	e, now := c.groups[key], time.Now()
+	e, now := c.groups.get(key), time.Now()
 	if e == nil && m.Op == wire.KafkaJoin && len(c.backlog.keys) >= maxBacklog {
 		return result{Code: codeCoordinatorNotAvailable}, nil
 	}
 	if e == nil {
 		e = &entry{group: newGroup(c.notBefore), key: key, coordinatorEpoch: c.coordinatorEpoch}
-		c.groups[key] = e
+		c.groups.add(e)
 	}
 	c.update(e, now, func() {
 		if r.Need = e.need(m); r.Need == nil {
@@ -302,7 +302,7 @@ func (c *Coordinator) update(e *entry, now time.Time, change func()) {
 func (c *Coordinator) wake(e *entry) {
 	c.lock()
 	defer c.mu.Unlock()
-	if c.groups[e.key] == e {
+	if c.groups.get(e.key) == e {
 		e.timerAt = time.Time{}
 		c.update(e, time.Now(), func() {})
 	}
@@ -323,7 +323,7 @@ func (c *Coordinator) charge(e *entry, size int64) {
 }
 
 func (c *Coordinator) drop(e *entry) {
-	delete(c.groups, e.key)
+	c.groups.remove(e.key)
 	c.charge(e, 0)
 	e.changed.Notify()
 	if e.timer != nil {
@@ -334,19 +334,29 @@ func (c *Coordinator) drop(e *entry) {
 func (c *Coordinator) dropAll() {
 	c.backlog, c.emptied = nil, emptiedGroups{}
 	c.progress.Notify()
-	for _, e := range c.groups {
-		c.drop(e)
+	for _, namespace := range c.groups {
+		for _, e := range namespace {
+			c.drop(e)
+		}
 	}
 }
 
 // Active returns the groups of a namespace that have members, by name and without their members, or a Kafka error code.
-func (c *Coordinator) Active(ctx context.Context, ns Namespace) (map[string]wire.KafkaGroupInfo, int16) {
+// If only is not empty, it omits the other groups.
+func (c *Coordinator) Active(ctx context.Context, ns Namespace, only string) (map[string]wire.KafkaGroupInfo, int16) {
 	active := make(map[string]wire.KafkaGroupInfo)
 	return active, c.whenLoaded(ctx, func() {
-		for key, e := range c.groups {
-			if key.Namespace == ns && len(e.members) > 0 {
-				active[key.name] = e.summary(key.name)
+		add := func(e *entry) {
+			if e != nil && len(e.members) > 0 {
+				active[e.key.name] = e.summary(e.key.name)
 			}
+		}
+		if only != "" {
+			add(c.groups.get(groupKey{ns, only}))
+			return
+		}
+		for _, e := range c.groups[ns] {
+			add(e)
 		}
 	})
 }

@@ -90,6 +90,15 @@ func readState(ctx context.Context, shard *stream.Shard) (shardstate.View, error
 	return view, err
 }
 
+// HasOffset reports whether a shard's state has an offset of a group, or of any if group is empty.
+func HasOffset(state *shardstate.State, group string) bool {
+	if group == "" {
+		return state.Len(table) > 0
+	}
+	_, ok := state.Get(table, group)
+	return ok
+}
+
 // Fetch returns a group's offset, or an empty list if the group has committed none.
 func Fetch(ctx context.Context, shard *stream.Shard, group string) (offsets []wire.KafkaOffset, err error) {
 	view, err := readState(ctx, shard)

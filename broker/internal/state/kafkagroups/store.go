@@ -139,7 +139,7 @@ func (c *Coordinator) load(term uint64) {
 			c.backlog.add(e.key)
 			continue
 		}
-		c.groups[e.key] = e
+		c.groups.add(e)
 		c.update(e, now, func() {})
 	}
 	c.progress.Notify()
@@ -153,7 +153,7 @@ func (c *Coordinator) takeSnapshot(b *backlog) (key groupKey, s *snapshot, ok bo
 		return key, nil, false
 	}
 	key, ok = b.take()
-	if e := c.groups[key]; ok && e != nil && len(e.members) > 0 {
+	if e := c.groups.get(key); ok && e != nil && len(e.members) > 0 {
 		s = e.snapshot()
 	}
 	return key, s, ok
