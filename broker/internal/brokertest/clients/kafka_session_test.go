@@ -157,6 +157,22 @@ func TestFetchSessionNoticesRemovedRecords(t *testing.T) {
 	})
 }
 
+func TestFetchSessionNoticesRetention(t *testing.T) {
+	simulateKafka(t, 1, func(t *testing.T, f *kafkaFixture) {
+		f.createStream("t", 1, func(s *admin.StreamSpec) { s.Retention.MaxAge = admin.Duration(2 * time.Minute) })
+		producer := f.login("n1", f.Token)
+		producer.produce("t", one("a"), nil)
+		s, _ := f.login("n1", f.Token).openSession(fetchRequest("t", 1, 0))
+		s.settle()
+		for began := time.Now(); producer.listOffset("t", -2).Offset == 0; time.Sleep(time.Second) {
+			if time.Since(began) > 8*time.Minute {
+				t.Fatal("earliest offset after 8 minutes: got 0, want 1")
+			}
+		}
+		equal(t, "news after the record has expired", s.news(s.poll(0)), "t/0 1..1")
+	})
+}
+
 func TestFetchSessionNoticesALostPermission(t *testing.T) {
 	simulateKafka(t, 1, func(t *testing.T, f *kafkaFixture) {
 		f.createStream("t", 1, inMemory)
@@ -178,7 +194,7 @@ func TestFetchSessionNoticesAReplacedToken(t *testing.T) {
 	simulateKafka(t, 1, func(t *testing.T, f *kafkaFixture) {
 		f.createStream("t", 1, inMemory)
 		c := f.login("n1", f.Mint(grant("stream.subscribe", "other")))
-		wantCode(t, c.authenticate("PLAIN", "\x00dev\x00"+f.MintFor(time.Minute, grant("stream.subscribe", "t"))).ErrorCode, nil)
+		wantCode(t, c.authenticate("PLAIN", "\x00dev\x00"+f.MintFor(62*time.Second, grant("stream.subscribe", "t"))).ErrorCode, nil)
 		s, _ := c.openSession(fetchRequest("t", 0, 0))
 		for began := time.Now(); time.Since(began) < 5*time.Minute; {
 			news := s.news(s.poll(time.Second / 2))
@@ -288,8 +304,8 @@ func TestQuietPartitionKeepsItsFeed(t *testing.T) {
 		s, _ := f.login("r1", f.Token).openSession(fetchRequest("t", 0, 0))
 		for range 20 {
 			equal(t, "news of an idle session", s.news(s.poll(10*time.Second)), "")
-			equal(t, "feeds", f.metric("r1", "felix_relay_upstream_subscriptions"), 1)
 		}
+		equal(t, "feeds started", f.metric("n1", "felix_subscriptions_started_total"), 1)
 		s.begin(10 * time.Second)
 		f.login("n1", f.Token).produce("t", one("a"), nil)
 		equal(t, "news", s.news(s.finish()), "t/0=a")
@@ -335,10 +351,12 @@ func TestFetchSessionReturnsWhatAFullResponseLeftUnread(t *testing.T) {
 		s.req.MaxBytes = 1
 		for unread := partitions; unread > 0; unread-- {
 			var served []int32
-			for _, p := range s.poll(0).Topics[0].Partitions {
-				if len(p.RecordBatches) > 0 {
-					served = append(served, p.Partition)
-					s.seek("t", p.Partition, 1)
+			for _, topic := range s.poll(0).Topics {
+				for _, p := range topic.Partitions {
+					if len(p.RecordBatches) > 0 {
+						served = append(served, p.Partition)
+						s.seek("t", p.Partition, 1)
+					}
 				}
 			}
 			equal(t, fmt.Sprint("batches of a response while ", unread, " are unread"), len(served), 1)

@@ -144,7 +144,11 @@ func (m *sessionModel) step() string {
 		return fmt.Sprint("produce, and trim ", p, " to ", offset)
 	case n < 15 && len(m.f.Members()) > 0:
 		to := m.f.Members()[m.random.IntN(len(m.f.Members()))]
+		session.beginFetch(m.partitions, 1<<20, time.Second)
 		m.f.transferOrders(to)
+		m.produce()
+		session.finishFetch()
+		time.Sleep(5 * time.Second) // feeds find the new leader; until then, each fetch may see other records
 		return "move the leader to " + to.Name
 	case n < 16:
 		session.req.SessionEpoch = 0
