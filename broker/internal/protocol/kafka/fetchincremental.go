@@ -73,6 +73,7 @@ func (c *conn) continueSession(req *kmsg.FetchRequest, now time.Time) (*fetchSes
 		return nil, kerr.InvalidFetchSessionEpoch
 	}
 	s.epoch = nextEpoch(s.epoch)
+	charged := s.bytes
 	setPartitions(s, req)
 	for _, topic := range req.ForgottenTopics {
 		for _, partition := range topic.Partitions {
@@ -81,7 +82,7 @@ func (c *conn) continueSession(req *kmsg.FetchRequest, now time.Time) (*fetchSes
 			c.readers.disarm(key)
 		}
 	}
-	if !cache.resize(&c.sessionSlot, now) {
+	if s.bytes != charged && !cache.resize(&c.sessionSlot, now) {
 		return nil, kerr.FetchSessionIDNotFound
 	}
 	c.svc.Metrics.Kafka.IncrementalFetches.Inc()
