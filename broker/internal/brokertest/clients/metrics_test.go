@@ -121,6 +121,8 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 		"felix_clock_unconfirmed_downtime_seconds", "felix_clock_offset_seconds", "felix_clock_problem",
 		// TestFetchersShareOneEncoding in package kafka checks these.
 		"felix_kafka_connections", "felix_kafka_requests_total", "felix_kafka_fetched_bytes_total", "felix_kafka_encoded_bytes_total",
+		// The tests in kafka_session_test.go check these.
+		cachedSessions, evictedSessions, refusedSessions, incrementalFetches, visitedPartitions,
 		// TestPartitionedRelayKeepsItsRevocations checks this one.
 		"felix_revocation_list_age_seconds",
 		// TestRelayMetrics covers the relay metrics.
