@@ -38,7 +38,7 @@ func (s *Shard) Watch(w Waker) {
 	list.store(append(slices.Clone(list.load()), w))
 	if list.timer == nil {
 		list.polledMark = s.mark.Load()
-		list.timer = time.AfterFunc(s.pollDelay(), s.pollMark)
+		list.timer = time.AfterFunc(s.markPollDelay(), s.pollMark)
 	}
 }
 
@@ -75,12 +75,24 @@ func (s *Shard) pollMark() {
 	moved := s.tail.emptied.Swap(false) || mark != list.polledMark
 	list.polledMark = mark
 	if list.timer != nil {
-		list.timer.Reset(s.pollDelay())
+		list.timer.Reset(s.markPollDelay())
 	}
 	list.mu.Unlock()
 	if moved {
 		list.wake()
 	}
+}
+
+// markPollDelay is like pollDelay, but ends at one of 32 instants per interval that all shards share. Waking the process
+// costs many times more than a poll, and thousands of watched shards would otherwise each do so.
+func (s *Shard) markPollDelay() time.Duration {
+	return alignDelay(time.Now(), s.pollDelay(), s.cfg.PollInterval/32)
+}
+
+// alignDelay shortens a delay so that it ends at a multiple of step.
+func alignDelay(now time.Time, delay, step time.Duration) time.Duration {
+	end := now.Add(delay)
+	return delay - end.Sub(end.Truncate(step))
 }
 
 // pollDelay returns PollInterval with ±12.5% jitter, so that shards opened together do not poll together.

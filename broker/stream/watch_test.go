@@ -63,3 +63,15 @@ func TestTheMarkMovesBeforeTheWakeUp(t *testing.T) {
 		t.Errorf("marks at the wake-ups (-want +got):\n%s", d)
 	}
 }
+
+func TestPollsOfDifferentShardsEndTogether(t *testing.T) {
+	const step = 100 * time.Millisecond
+	for _, tc := range []struct{ since, delay, want time.Duration }{
+		{0, 530 * time.Millisecond, 500 * time.Millisecond},
+		{70 * time.Millisecond, 510 * time.Millisecond, 430 * time.Millisecond},
+	} {
+		if got := alignDelay(time.Unix(0, 0).Add(tc.since), tc.delay, step); got != tc.want {
+			t.Errorf("align a delay of %v that starts at %v: got %v, want %v", tc.delay, tc.since, got, tc.want)
+		}
+	}
+}
