@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
@@ -89,4 +91,43 @@ func TestReleasedClientReadsValues(t *testing.T) {
 			t.Errorf("felix get of the release: got %q, want 17", got)
 		}
 	})
+}
+
+// Added shards make the leader of a key's shard ask other leaders, which may not have value reads. A list of groups also asks
+// them with a call that they lack.
+func TestValuesAndGroupListsDuringAnUpgrade(t *testing.T) {
+	t.Parallel()
+	const keys = 40
+	released, prices := releasesFrom(9)[0], client.Stream{Namespace: "default", Name: "prices"}
+	d := newCluster(t, released, 3)
+	d.startAll(t, released)
+	d.felix(t, released, "stream", "create", prices.Name, "--shards", "3", "--durability", "Durable")
+	want := map[string]string{}
+	write := func(step int, value string) {
+		c := d.dial(t)
+		for i := 0; i < keys; i += step {
+			_, err := c.Publish(t.Context(), prices, client.Message{Key: fmt.Append(nil, i), Payload: []byte(value)})
+			testkit.Must(t, err)
+			want[fmt.Sprint(i)] = value
+		}
+	}
+	write(1, "old")
+	d.felix(t, released, "stream", "update", prices.Name, "--shards", "5")
+	write(2, "new")
+	d.felix(t, released, "group", "create", prices.Name, "billing")
+	for _, b := range d.brokers[:2] {
+		stop(t, syscall.SIGTERM, b)
+		d.start(t, b, current)
+		d.awaitHealthy(t)
+		list, err := (&admin.Client{BaseURL: "http://" + b.admin, Token: d.token}).ConsumerGroups(t.Context(), admin.ConsumerGroupQuery{})
+		if err != nil || len(list.Groups) != 1 || len(list.Groups[0].Shards) != 5 {
+			t.Errorf("list the groups after upgrading %s: got %+v and error %v, want one group on five shards", b.name, list, err)
+		}
+		c := d.dial(t)
+		for key, value := range want {
+			if e, _, err := c.Value(t.Context(), prices, []byte(key)); err != nil || string(e.Payload) != value {
+				t.Errorf("read key %s after upgrading %s: got %q and error %v, want %q", key, b.name, e.Payload, err, value)
+			}
+		}
+	}
 }

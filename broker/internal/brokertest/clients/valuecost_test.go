@@ -122,3 +122,17 @@ func TestSlowSearchByKeyIsRetryable(t *testing.T) {
 		s.wantUserValue(c, 1)
 	})
 }
+
+// The cleaner could remove a deleted key's value and then its tombstone between the searches of their shards.
+func TestValueIsNotReadMoreSlowlyThanTombstonesExpire(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		s, key := newHTTPSite(t), keyVisiting(map[uint32]uint32{4: 3})
+		s.createForgetful()
+		s.storeWords(key + "=1")
+		s.growTo(4)
+		s.core.Disk().SetReadLatency(time.Second)
+		s.wantValueError(key, "tombstone lifetime")
+		s.core.Disk().SetReadLatency(0)
+	})
+}
