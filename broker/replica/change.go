@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/base/sleep"
 )
 
 // dropTimeout is how long a dropped shard's subscribers may take to finish before its data is removed anyway.
@@ -138,6 +139,9 @@ func (g *Group) add(s *shard) {
 	s.leadIfReady()
 	g.mu.Unlock()
 	s.noteStatus()
+	if s.impaired() { // repairLoop may have woken for the shard before it was in the group
+		sleep.Wake(g.repairWake)
+	}
 	g.cfg.Changed()
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/internal/testkit"
@@ -64,6 +65,25 @@ func TestStatusOfAnIntactGroupVisitsNoShard(t *testing.T) {
 		})
 		if got > 0 {
 			t.Errorf("status: got %g allocations, want 0", got)
+		}
+	})
+}
+
+// Opening a shard can mark it for repair, and repairLoop can react to that before the shard has joined the group.
+func TestShardIsRepairedIfMarkedBeforeItJoinsTheGroup(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newFixture(t, 3, nil)
+		key := b.openShard(b.lead(0), 0, Opening{})
+		b.settle()
+		g := b.nodes[1].g
+		s := g.find(key)
+		g.setShards(map[ShardKey]*shard{})
+		s.markForRepair(errMissingRecords)
+		time.Sleep(time.Second)
+		g.add(s)
+		time.Sleep(time.Second)
+		if err := s.repairCause(); err != nil {
+			t.Errorf("add a shard that needs repair: got cause %v after a second, want none", err)
 		}
 	})
 }
