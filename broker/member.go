@@ -147,7 +147,9 @@ func (m *member) open(ctx context.Context) error {
 	})
 	b.api.DefaultDurability = catalog.Durability(b.cfg.Cluster.DefaultDurability)
 	b.api.Peers = &adminapi.Peers{Node: m.self.Node, Transport: m.peers, Cluster: m.cluster, Log: b.log}
-	b.api.Peers.Register(b.api)
+	api := b.api
+	api.Loading = func() bool { return !m.shardsOpen.Load() }
+	b.api.Peers.Register(api)
 	m.followers = followers.New(followers.Config{
 		Self: m.self.Node, Peers: m.peers, Cluster: m.cluster, Replica: m.replicas.Replica, Leaving: b.leaving.Load,
 		SpreadThreshold: b.cfg.Tuning.SpreadThreshold,

@@ -54,9 +54,12 @@ func storesGroups(state *shardstate.State) bool {
 	return state.Len(shardstate.TableGroups) > 0 || state.Len(shardstate.TableKafkaOffsets) > 0
 }
 
-func (s *Peers) registerGroupedStreams(grouped *registry.Selection) {
+func (s *Peers) registerGroupedStreams(api Streams) {
 	s.Transport.HandleCall(methodGroupedStreams, func(context.Context, string, json.RawMessage) (any, error) {
-		streams := grouped.Streams()
+		if err := api.requireCatalog(); err != nil { // an empty list would claim that this broker's shards have no groups
+			return nil, err
+		}
+		streams := api.Grouped.Streams()
 		if len(streams) > maxGroupedStreams {
 			return nil, errTooManyGrouped
 		}
@@ -90,8 +93,8 @@ func (a Streams) groupedStreams(ctx context.Context) []*registry.Stream {
 	return streams
 }
 
-// remoteGroupedStreams returns the incarnations that the other brokers report. complete is false if one of them is down, was
-// removed with its shards, or runs a release without the call.
+// remoteGroupedStreams returns the incarnations that the other brokers report. complete is false if one of them is down or
+// starting, was removed with its shards, or runs a release without the call.
 func (s *Peers) remoteGroupedStreams(ctx context.Context) (incarnations map[string]bool, complete bool) {
 	brokers := s.Cluster.LastStatus().Brokers
 	anyDown := slices.ContainsFunc(brokers, func(b cluster.BrokerStatus) bool { return !b.Up })

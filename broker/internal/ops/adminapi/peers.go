@@ -44,7 +44,7 @@ type shardStatus struct {
 // Register installs the handlers through which peers query and operate on the shards that this broker serves.
 func (s *Peers) Register(api Streams) {
 	streams := api.Registry
-	s.registerGroupedStreams(api.Grouped)
+	s.registerGroupedStreams(api)
 	s.registerLogs(streams)
 	s.registerGroups(streams)
 	s.registerFences(streams)
