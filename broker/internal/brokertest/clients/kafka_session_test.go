@@ -110,6 +110,18 @@ func TestFetchSessionIDsAndEpochs(t *testing.T) {
 	})
 }
 
+// The Java client closes its session with its usual fetch.max.wait.ms, and KafkaConsumer.close waits for the response.
+func TestClosingAFetchSessionDoesNotWaitForRecords(t *testing.T) {
+	simulateKafka(t, 1, func(t *testing.T, f *kafkaFixture) {
+		f.createStream("t", 1, inMemory)
+		s, _ := f.login("n1", f.Token).openSession(fetchRequest("t", 0, 0))
+		s.req.SessionEpoch = -1
+		began := time.Now()
+		equal(t, "ID after a close", s.poll(5*time.Second).SessionID, 0)
+		equal(t, "simulated seconds of the close", int(time.Since(began).Seconds()), 0)
+	})
+}
+
 func TestFetchSessionNoticesDeletionAndRecreation(t *testing.T) {
 	t.Parallel()
 	for _, node := range []string{"n1", "r1"} {

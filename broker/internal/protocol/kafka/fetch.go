@@ -95,6 +95,9 @@ func (c *conn) fetch(req *kmsg.FetchRequest) kmsg.Response {
 	ctx := c.polling.get(c.ctx, max(wait, 0)+service.RequestTimeout)
 	c.readers.beginFetch()
 	f.list(req)
+	if len(f.partitions) == 0 && !isIncremental(req) { // a client closes its session with such a request
+		wait = 0
+	}
 	if f.open(ctx); c.readers.limited {
 		wait = min(wait, turnWait)
 	}
