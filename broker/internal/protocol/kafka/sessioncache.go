@@ -28,7 +28,15 @@ type sessionSlot struct {
 	tenant  string
 	charged int64
 	usedAt  time.Time
-	idle    *list.Element // in sessionCache.idle, or nil while a fetch uses the session
+
+	// These are the slot's elements in sessionCache.idle and tenantSessions.idle. They are nil while a fetch uses the session.
+	idle, idleInTenant *list.Element
+}
+
+// tenantSessions is a tenant's part of the cache.
+type tenantSessions struct {
+	bytes int64
+	idle  list.List // of *sessionSlot, least recently used first
 }
 
 // sessionCache limits the memory of the fetch sessions of all connections. A session belongs to its connection's goroutine
@@ -40,12 +48,12 @@ type sessionCache struct {
 
 	mu       sync.Mutex
 	bytes    int64
-	byTenant map[string]int64
-	idle     list.List // of *sessionSlot, least recently used first
+	byTenant map[string]*tenantSessions // without tenants that have no session
+	idle     list.List                  // of *sessionSlot, least recently used first
 }
 
 func newSessionCache(budget *memory.Budget, m *metrics.Kafka) *sessionCache {
-	return &sessionCache{budget: budget, limit: budget.Share(maxSessionCacheBytes, 16), metrics: m, byTenant: make(map[string]int64)}
+	return &sessionCache{budget: budget, limit: budget.Share(maxSessionCacheBytes, 16), metrics: m, byTenant: make(map[string]*tenantSessions)}
 }
 
 // acquire returns the slot's session if it has the ID, and otherwise nil.
@@ -55,8 +63,7 @@ func (c *sessionCache) acquire(slot *sessionSlot, id int32) *fetchSession {
 	if slot.session == nil || slot.session.id != id {
 		return nil
 	}
-	c.idle.Remove(slot.idle)
-	slot.idle = nil
+	c.removeFromIdle(slot)
 	return slot.session
 }
 
@@ -65,6 +72,7 @@ func (c *sessionCache) release(slot *sessionSlot, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	slot.usedAt, slot.idle = now, c.idle.PushBack(slot)
+	slot.idleInTenant = c.byTenant[slot.tenant].idle.PushBack(slot)
 }
 
 // admit puts a new session into an empty slot, and reports whether the bytes that it is about to have fit.
@@ -109,8 +117,12 @@ func (c *sessionCache) charge(slot *sessionSlot, bytes int64, now time.Time) boo
 		return false
 	}
 	growth := bytes - slot.charged
-	for growth > 0 && growth > c.available(slot.tenant) {
-		oldest := c.oldestIdle()
+	for growth > 0 {
+		candidates := c.evictionCandidates(slot.tenant, growth)
+		if candidates == nil {
+			break
+		}
+		oldest := oldestIn(candidates)
 		if oldest == nil || now.Sub(oldest.usedAt) < evictableAfter {
 			return false
 		}
@@ -120,21 +132,39 @@ func (c *sessionCache) charge(slot *sessionSlot, bytes int64, now time.Time) boo
 	return true
 }
 
-// available returns the bytes by which a tenant's sessions may grow. They leave the last of the budget to readers and
-// subscriptions, which unlike sessions have no fallback. It requires mu.
-func (c *sessionCache) available(tenant string) int64 {
-	limit := c.limit.Current()
-	spare := c.budget.LimitFor(memory.Subscriptions) - c.budget.Used(memory.Subscriptions) - c.budget.Guaranteed()/2
-	return min(limit-c.bytes, limit/2-c.byTenant[tenant], spare)
+// evictionCandidates returns the idle sessions whose eviction would help a tenant's sessions to grow, or nil if the growth
+// already fits. It requires mu.
+func (c *sessionCache) evictionCandidates(tenant string, growth int64) *list.List {
+	if own := c.byTenant[tenant]; own != nil && own.bytes+growth > c.limit.Current()/2 {
+		return &own.idle
+	}
+	if growth > c.available() {
+		return &c.idle
+	}
+	return nil
 }
 
-// oldestIdle returns nil if every session is in use. It requires mu.
-func (c *sessionCache) oldestIdle() *sessionSlot {
-	if c.idle.Len() == 0 {
+// available returns the bytes by which all sessions may grow. They leave the last of the budget to readers and
+// subscriptions, which unlike sessions have no fallback. It requires mu.
+func (c *sessionCache) available() int64 {
+	spare := c.budget.LimitFor(memory.Subscriptions) - c.budget.Used(memory.Subscriptions) - c.budget.Guaranteed()/2
+	return min(c.limit.Current()-c.bytes, spare)
+}
+
+// oldestIn returns the first slot of a list of idle sessions, or nil if the list is empty.
+func oldestIn(idle *list.List) *sessionSlot {
+	if idle.Len() == 0 {
 		return nil
 	}
-	slot, _ := c.idle.Front().Value.(*sessionSlot)
+	slot, _ := idle.Front().Value.(*sessionSlot)
 	return slot
+}
+
+// removeFromIdle requires mu.
+func (c *sessionCache) removeFromIdle(slot *sessionSlot) {
+	c.idle.Remove(slot.idle)
+	c.byTenant[slot.tenant].idle.Remove(slot.idleInTenant)
+	slot.idle, slot.idleInTenant = nil, nil
 }
 
 // evict requires mu.
@@ -146,10 +176,10 @@ func (c *sessionCache) evict(slot *sessionSlot) {
 // drop requires mu.
 func (c *sessionCache) drop(slot *sessionSlot) {
 	if slot.idle != nil {
-		c.idle.Remove(slot.idle)
+		c.removeFromIdle(slot)
 	}
 	c.add(slot, -slot.charged)
-	slot.session, slot.idle = nil, nil
+	slot.session = nil
 	c.metrics.FetchSessions.Dec()
 }
 
@@ -157,8 +187,13 @@ func (c *sessionCache) drop(slot *sessionSlot) {
 func (c *sessionCache) add(slot *sessionSlot, bytes int64) {
 	slot.charged += bytes
 	c.bytes += bytes
-	c.byTenant[slot.tenant] += bytes
-	if c.byTenant[slot.tenant] == 0 {
+	own := c.byTenant[slot.tenant]
+	if own == nil {
+		own = new(tenantSessions)
+		c.byTenant[slot.tenant] = own
+	}
+	own.bytes += bytes
+	if own.bytes == 0 {
 		delete(c.byTenant, slot.tenant)
 	}
 	c.budget.Charge(memory.Subscriptions, bytes)

@@ -46,3 +46,27 @@ func TestSessionCacheLimits(t *testing.T) {
 	budget.Charge(memory.Subscriptions, budget.LimitFor(memory.Subscriptions)-mib)
 	admit("a session into the memory that readers need", "a", mib/2, false)
 }
+
+func TestTenantAtItsSessionLimitEvictsOnlyItsOwnSessions(t *testing.T) {
+	const mib = 1 << 20
+	m, err := metrics.New(nil)
+	testkit.Must(t, err)
+	cache := newSessionCache(memory.New(128*mib, nil), &m.Kafka) // 8 MiB for sessions, and 4 MiB for each tenant
+	var other, unused, inUse, replacement, refused sessionSlot
+	cache.admit(&other, newFetchSession(1), mib, "b", sessionStart)
+	cache.admit(&unused, newFetchSession(1), 2*mib, "a", sessionStart)
+	cache.admit(&inUse, newFetchSession(1), 2*mib, "a", sessionStart)
+	cache.release(&other, sessionStart)
+	cache.release(&unused, sessionStart.Add(time.Second))
+
+	later := sessionStart.Add(time.Hour)
+	if !cache.admit(&replacement, newFetchSession(1), 2*mib, "a", later) || unused.session != nil {
+		t.Error("new session of a tenant at its limit: got no replacement of the tenant's unused session, want one")
+	}
+	if cache.admit(&refused, newFetchSession(1), mib, "a", later) {
+		t.Error("new session of a tenant whose sessions are all in use: got it admitted, want it refused")
+	}
+	if other.session == nil {
+		t.Error("another tenant's session: got it evicted, want it kept, because the cache is not full")
+	}
+}
