@@ -309,10 +309,11 @@ func TestFetchSessionVisitsAllPartitionsWhileItsBrokerIsCutOff(t *testing.T) {
 	})
 }
 
+// The relay's idle timeout exceeds one long poll, but not two.
 func TestQuietPartitionKeepsItsFeed(t *testing.T) {
 	simulateKafka(t, 1, func(t *testing.T, f *kafkaFixture) {
 		f.createStream("t", 1)
-		f.AddRelay("r1", f.Nodes(), withKafka).Start()
+		f.AddRelay("r1", f.Nodes(), withKafka, func(cfg *broker.Config) { cfg.Relay.IdleTimeout = broker.Duration(12 * time.Second) }).Start()
 		s, _ := f.login("r1", f.Token).openSession(fetchRequest("t", 0, 0))
 		for range 20 {
 			equal(t, "news of an idle session", s.news(s.poll(10*time.Second)), "")

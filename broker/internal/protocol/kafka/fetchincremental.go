@@ -197,7 +197,11 @@ func (f *fetch) endVisits(incremental bool) {
 		p := &f.partitions[i]
 		if p.isQuiet() {
 			p.member.fed = p.reader.mayLag && !p.reader.OnFollower()
-			s.settle(p.member, now, p.reader.AuthorizedUntil())
+			checkedAt := now
+			if p.member.fed { // only opening the partition keeps its feed running, and a long poll may have followed that
+				checkedAt = f.began
+			}
+			s.settle(p.member, checkedAt, p.reader.AuthorizedUntil())
 		} else {
 			s.keepPending(p.member)
 		}

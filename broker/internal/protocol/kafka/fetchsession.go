@@ -203,8 +203,9 @@ func (s *fetchSession) keepPending(p *sessionPartition) {
 	s.addPending(p)
 }
 
-// settle ends a visit that found nothing. The recheck is due no later than a deadline that is not zero.
-func (s *fetchSession) settle(p *sessionPartition, now, deadline time.Time) {
+// settle ends a visit that found nothing. The recheck is due a delay after checkedAt, and no later than a deadline that is
+// not zero.
+func (s *fetchSession) settle(p *sessionPartition, checkedAt, deadline time.Time) {
 	if p.wokenAgain { // the fetch has looked only for records since
 		s.keepPending(p)
 		return
@@ -213,7 +214,7 @@ func (s *fetchSession) settle(p *sessionPartition, now, deadline time.Time) {
 	if p.fed {
 		p.delay = min(p.delay, maxFedRecheckDelay)
 	}
-	p.state, p.recheckAt = quiet, now.Add(p.delay)
+	p.state, p.recheckAt = quiet, checkedAt.Add(p.delay)
 	if !deadline.IsZero() && deadline.Before(p.recheckAt) {
 		p.recheckAt = deadline
 	}
