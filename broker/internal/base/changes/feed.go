@@ -11,22 +11,26 @@ type Feed[K comparable] struct {
 	// round counts the calls of Reader.Take. A key that was added in the current round is still in every queue.
 	round atomic.Uint64
 
-	mu     sync.Mutex // guards queues, and orders writes of round with additions to the queues
-	queues []*Queue[K]
+	mu      sync.Mutex // guards readers, and orders writes of round with additions to their queues
+	readers []*Reader[K]
 }
 
 // Note reports a change of one subject. A subject that changes often uses a Source instead.
 func (f *Feed[K]) Note(key K) {
 	if f != nil {
-		f.add(key)
+		f.add(key, 0)
 	}
 }
 
-func (f *Feed[K]) add(key K) (round uint64) {
+// add puts a key into every queue, and returns the current round. notedIn is an earlier result for the key, or 0. A queue
+// that has not been taken since that round still has the key, or will order a sweep.
+func (f *Feed[K]) add(key K, notedIn uint64) (round uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, q := range f.queues {
-		q.Add(key)
+	for _, r := range f.readers {
+		if r.takenIn > notedIn {
+			r.Add(key)
+		}
 	}
 	return f.round.Load()
 }
@@ -38,8 +42,8 @@ func (f *Feed[K]) NoteAll() {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, q := range f.queues {
-		q.AddAll()
+	for _, r := range f.readers {
+		r.AddAll()
 	}
 }
 
@@ -47,7 +51,8 @@ func (f *Feed[K]) NoteAll() {
 type Reader[K comparable] struct {
 	Queue[K]
 
-	feed *Feed[K]
+	feed    *Feed[K]
+	takenIn uint64 // the round that the last Take began, or 0; guarded by feed.mu
 }
 
 // NewReader adds a queue, which exists for as long as the feed.
@@ -55,7 +60,7 @@ func (f *Feed[K]) NewReader() *Reader[K] {
 	r := &Reader[K]{feed: f}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.queues = append(f.queues, &r.Queue)
+	f.readers = append(f.readers, r)
 	return r
 }
 
@@ -64,7 +69,7 @@ func (r *Reader[K]) Take(clock func() time.Time) (keys []K, sweep bool) {
 	now := r.read(clock)
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
-	r.feed.round.Add(1)
+	r.takenIn = r.feed.round.Add(1)
 	return r.take(now)
 }
 
@@ -86,7 +91,10 @@ func (f *Feed[K]) NewSource(key K) *Source[K] {
 // Note reports a change. It costs two atomic loads unless a loop has taken keys since the last report, so it can be
 // called for each commit or delivery. In round 0 it reports nothing, because every queue begins with a sweep.
 func (s *Source[K]) Note() {
-	if s != nil && s.notedIn.Load() != s.feed.round.Load() {
-		s.notedIn.Store(s.feed.add(s.key))
+	if s == nil {
+		return
+	}
+	if notedIn := s.notedIn.Load(); notedIn != s.feed.round.Load() {
+		s.notedIn.Store(s.feed.add(s.key, notedIn))
 	}
 }

@@ -53,3 +53,26 @@ func TestReadersSeeTheLastOfConcurrentChanges(t *testing.T) {
 	finished.Store(true)
 	readers.Wait()
 }
+
+// A busy subject reports once in each round, on the publish path. That must not cost an insertion for every loop.
+func TestSourceSkipsQueuesThatStillHaveItsKey(t *testing.T) {
+	var f Feed[string]
+	fast, slow := f.NewReader(), f.NewReader()
+	fast.Take(time.Now)
+	slow.Take(time.Now)
+	s := f.NewSource("a")
+	s.Note()
+	fast.Take(time.Now)
+	clear(slow.pending) // reveals a second insertion
+	s.Note()
+	if got, _ := fast.Take(time.Now); len(got) != 1 {
+		t.Errorf("take from the queue that was emptied: got %q, want the key", got)
+	}
+	if got, _ := slow.Take(time.Now); len(got) != 0 {
+		t.Errorf("take from the other queue: got %q, want no second insertion", got)
+	}
+	s.Note()
+	if got, _ := slow.Take(time.Now); len(got) != 1 {
+		t.Errorf("take from the other queue after another change: got %q, want the key", got)
+	}
+}
