@@ -118,13 +118,7 @@ func (s *Service) inheritAllKafkaOffsets(ctx context.Context) {
 			s.inheritances.Delete(key)
 		}
 	}
-	var grown []*stream.Stream
-	if directory, ok := s.Directory.(interface {
-		Grown(func(*stream.Stream) bool)
-	}); ok {
-		grown = slices.Collect(directory.Grown)
-	}
-	for _, st := range grown {
+	for _, st := range s.grownStreams() {
 		for i, place := range st.Places() {
 			if place == nil {
 				continue
@@ -134,4 +128,14 @@ func (s *Service) inheritAllKafkaOffsets(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// grownStreams returns the streams with added shards. It visits all streams only if an application supplies the directory.
+func (s *Service) grownStreams() []*stream.Stream {
+	if directory, ok := s.Directory.(interface {
+		Grown(func(*stream.Stream) bool)
+	}); ok {
+		return slices.Collect(directory.Grown)
+	}
+	return slices.DeleteFunc(slices.Collect(s.existingStreams), func(st *stream.Stream) bool { return len(st.History) == 0 })
 }

@@ -68,9 +68,10 @@ func (f *Feed[K]) NewReader() *Reader[K] {
 func (r *Reader[K]) Take(clock func() time.Time) (keys []K, sweep bool) {
 	now := r.read(clock)
 	r.feed.mu.Lock()
-	defer r.feed.mu.Unlock()
 	r.takenIn = r.feed.round.Add(1)
-	return r.take(now)
+	pending, sweep := r.detach()
+	r.feed.mu.Unlock()
+	return r.collect(pending, now), sweep
 }
 
 // Source reports the changes of one subject. A nil Source ignores them.

@@ -63,7 +63,9 @@ func (q *Queue[K]) reset() {
 // clock is read only if a key waits for a time of AddAt. A loop that waits for the age of records passes the clock that
 // timestamps them, so that a step of that clock takes effect at once.
 func (q *Queue[K]) Take(clock func() time.Time) (keys []K, sweep bool) {
-	return q.take(q.read(clock))
+	now := q.read(clock)
+	pending, sweep := q.detach()
+	return q.collect(pending, now), sweep
 }
 
 // read returns the zero time if no key is scheduled. It holds no lock while it calls clock, which an application can supply.
@@ -77,7 +79,8 @@ func (q *Queue[K]) read(clock func() time.Time) time.Time {
 	return clock()
 }
 
-func (q *Queue[K]) take(now time.Time) (keys []K, sweep bool) {
+// detach removes the added keys in constant time, or begins a sweep.
+func (q *Queue[K]) detach() (pending map[K]struct{}, sweep bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !time.Now().Before(q.sweepAt) {
@@ -85,17 +88,34 @@ func (q *Queue[K]) take(now time.Time) (keys []K, sweep bool) {
 		q.sweepAt = time.Now().Add(SweepInterval)
 		return nil, true
 	}
-	for key := range q.pending {
+	pending, q.pending = q.pending, nil // a cleared map would keep its largest size, and cost that much to iterate
+	return pending, false
+}
+
+// collect returns the keys of pending and those that are due, and cancels their times. It holds the lock for one key at a
+// time, because commits and deliveries wait for it.
+func (q *Queue[K]) collect(pending map[K]struct{}, now time.Time) (keys []K) {
+	for key := range pending {
 		keys = append(keys, key)
+		q.mu.Lock()
 		q.later.remove(key)
+		q.mu.Unlock()
 	}
-	q.pending = nil // a cleared map would keep its largest size, and cost that much to iterate
-	for len(q.later.items) > 0 && !q.later.items[0].at.After(now) {
-		key := q.later.items[0].key
+	for key, due := q.removeDue(now); due; key, due = q.removeDue(now) {
 		keys = append(keys, key)
-		q.later.remove(key)
 	}
-	return keys, false
+	return keys
+}
+
+func (q *Queue[K]) removeDue(now time.Time) (key K, due bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.later.items) == 0 || q.later.items[0].at.After(now) {
+		return key, false
+	}
+	key = q.later.items[0].key
+	q.later.remove(key)
+	return key, true
 }
 
 // schedule is a min-heap with at most one time for each key.
