@@ -82,7 +82,7 @@ func notGrantedError(p *auth.Principal, action auth.Action, t *wire.Target) *str
 		hint = "; a grant by key allows no commits or conditional publishes"
 	}
 	if action == auth.StreamRead && readableKeys(p, t) != nil {
-		hint = "; the token grants only some keys, so the request needs a key filter that selects no others"
+		hint = "; the token grants only some keys, so the request must name those keys, or have a key filter that selects no others"
 	}
 	return Errorf(wire.CodeForbidden, "%s on %s is not granted%s", describeAction(action), describeTarget(t), hint)
 }

@@ -55,6 +55,8 @@ func groupShardNote(i client.GroupInfo, first client.GroupSettings) string {
 	switch {
 	case !i.Exists:
 		return "not polled yet"
+	case i.DeferredReason != "" && i.BlockedReason != "":
+		return "receives no new records, and cannot store dead letters (" + usertext.Escape(i.DeferredReason) + "); " + deferralRemedy(i.DeferredReason)
 	case i.DeferredReason != "":
 		return "cannot store dead letters (" + usertext.Escape(i.DeferredReason) + "), so their records are retried; " + deferralRemedy(i.DeferredReason)
 	case i.BlockedReason != "":
@@ -80,7 +82,7 @@ func explainBlock(reason string) string {
 	case wire.ReasonRetryBytes:
 		return "the waiting retries fill their memory; fix the failures that 'felix group retries' lists"
 	case wire.ReasonOrderedBacklog:
-		return "too many wait for their key or a retry; add workers, or fix the failures that 'felix group retries' lists"
+		return "too many wait for their key or a retry; fix the failures that 'felix group retries' lists, or add workers if many keys are waiting"
 	case wire.ReasonMemoryFull:
 		return "the broker has no memory for them; " + deferralRemedy(reason)
 	}

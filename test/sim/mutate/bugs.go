@@ -163,8 +163,8 @@ var bugs = []bug{
 		"if BUG { maxIDs = 2 }; ${0}",
 	},
 	{
-		"failed-record-overtaken", explorer("TestExplore"), "broker/internal/state/groups/ordered.go",
-		"if e.key != 0 && e.status != waiting",
+		"failed-record-overtaken", explorer("TestExplore"), "broker/internal/state/groups/entry.go",
+		"return e.key != 0 && e.status != waiting",
 		"${0} && !((e.failures > 0 || e.expiries > 0) && BUG)",
 	},
 	{

@@ -10,7 +10,7 @@ func (g *group) capacity() int {
 	}
 	free := maxOpen - (g.open - g.blocked)
 	if g.isNearMaxOpen() && g.mayAddRetries() {
-		free += g.countDelayed()
+		free += g.countRetries()
 	}
 	if g.ordered {
 		return min(free, maxOrderedOpen-g.open)
@@ -20,7 +20,7 @@ func (g *group) capacity() int {
 
 func (g *group) isNearMaxOpen() bool { return g.open-g.blocked > maxOpen-maxPackedRecords }
 
-// mayAddRetries reports whether delayed records are exempt from maxOpen.
+// mayAddRetries reports whether waiting retries are exempt from maxOpen.
 func (g *group) mayAddRetries() bool { return !g.legacy && g.pageBytes < maxRetryBytes }
 
 // affordable is like capacity, but also applies lowMemoryOpen. A group with parked records is exempt, because the shards that
@@ -41,8 +41,19 @@ func (g *group) blockedReason() string {
 		return wire.ReasonMemoryFull
 	case g.ordered && g.open >= maxOrderedOpen:
 		return wire.ReasonOrderedBacklog
-	case g.open-g.blocked-g.countDelayed() >= maxOpen:
+	case g.open-g.blocked-g.countRetries() >= maxOpen:
 		return wire.ReasonTooManyUnacknowledged
 	}
 	return wire.ReasonRetryBytes
+}
+
+// newRecordsGoFirst reports whether this poll prefers new records to due ones. Half of the polls do while the group is at or above
+// maxOpen, because consumers may not get through that many retries before the first are due again.
+func (g *group) newRecordsGoFirst() bool {
+	if g.open-g.blocked < maxOpen || !g.mayAddRetries() {
+		return false
+	}
+	// A commit has no memory of the previous one's polls, so a hash of the version chooses its first turn.
+	g.turns++
+	return (g.version*0x9e3779b97f4a7c15>>63+g.turns)%2 == 0
 }

@@ -145,3 +145,25 @@ func BenchmarkJobBesideRetries(b *testing.B) {
 		})
 	}
 }
+
+func TestDueRetriesShareThePollsWithNewRecords(t *testing.T) {
+	const retries, polls = maxOpen + 5000, 200
+	for _, ordered := range []bool{false, true} {
+		f := newGroup(t, retries, wire.GroupPolicy{}, ordered)
+		f.readLimit, f.keyOf = maxOpen, func(offset uint64) string { return fmt.Sprint(offset) }
+		f.digests = &digestRef{new(digestCache), new(stream.Shard), "g"}
+		f.failAll()
+		f.publish(polls)
+		f.now += 2 * 3_600_000
+		f.expectBlocked("with only due retries", "")
+		fresh := 0
+		for range polls {
+			r := f.poll(1)[0]
+			f.expect(&wire.GroupAck{Offset: r.Offset}, success)
+			fresh += int(bit(r.Offset >= retries))
+		}
+		if fresh < polls/4 || fresh > polls*3/4 {
+			t.Errorf("ordered %t: got %d new records in %d polls, want about half", ordered, fresh, polls)
+		}
+	}
+}

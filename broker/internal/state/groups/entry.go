@@ -72,3 +72,6 @@ type entry struct {
 	followers uint32
 	delivery
 }
+
+// isHead reports whether e is the first open record of a key.
+func (e *entry) isHead() bool { return e.key != 0 && e.status != waiting && e.status != finished }

@@ -46,6 +46,8 @@ type group struct {
 	replaced bool
 	// digested is set once page.digest is valid.
 	digested bool
+	// version is that of the stored header. turns counts the calls of newRecordsGoFirst.
+	version, turns uint64
 	// storedLost is lost as it was stored.
 	storedLost uint64
 	// pollSize is the last poll's limit on records. reclaimed is set once a poll has reserved records for its consumer.

@@ -65,7 +65,7 @@ func (g *group) indexKeys() {
 		default:
 			entries := g.entriesOf(p)
 			for j := range entries {
-				if e := &entries[j]; e.key != 0 && e.status != waiting && e.status != finished {
+				if e := &entries[j]; e.isHead() {
 					g.keys.heads[e.key] = e.offset
 					g.keys.backlog += backlogOf(e)
 				}

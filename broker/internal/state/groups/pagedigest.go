@@ -10,7 +10,7 @@ import (
 )
 
 // A group with many waiting retries needs two things from all of its pages that their stored summaries lack: the number of
-// delayed records and, if it is ordered, the heads of its keys. Decoding every page for each request would be slow. The
+// retries and, if it is ordered, the heads of its keys. Decoding every page for each request would be slow. The
 // leader therefore keeps a digest of each page between requests, and decodes only the pages that have changed since.
 
 // maxDigestedGroups limits the groups whose digests a Coordinator keeps. maxRetryBytes and maxOrderedOpen limit each group's.
@@ -19,7 +19,7 @@ const maxDigestedGroups = 32
 // pageDigest describes one version of a stored page.
 type pageDigest struct {
 	first, version uint64
-	delayed        int
+	retries        int
 	heads          []keyHead
 	backlog        int // see keyIndex
 }
@@ -27,33 +27,32 @@ type pageDigest struct {
 type keyHead struct{ key, offset uint64 }
 
 func digestOf(p *page, entries []entry) *pageDigest {
-	d := &pageDigest{first: p.first, version: p.version, delayed: countDelayedIn(entries)}
+	d := &pageDigest{first: p.first, version: p.version, retries: countRetriesIn(entries)}
 	for i := range entries {
-		if e := &entries[i]; e.key != 0 && e.status != waiting {
+		if e := &entries[i]; e.isHead() {
 			d.heads, d.backlog = append(d.heads, keyHead{e.key, e.offset}), d.backlog+backlogOf(e)
 		}
 	}
 	return d
 }
 
-func countDelayedIn(entries []entry) (n int) {
+func countRetriesIn(entries []entry) (n int) {
 	for i := range entries {
-		if entries[i].status == delayed {
+		if e := &entries[i]; e.status == delayed || e.status == available && e.failures > 0 {
 			n++
 		}
 	}
 	return n
 }
 
-// countDelayed returns the number of records that wait for a retry. It includes those in pages that are not decoded, even
-// if their delay has ended.
-func (g *group) countDelayed() (n int) {
+// countRetries returns the number of records that wait for a retry, whether or not it is due.
+func (g *group) countRetries() (n int) {
 	g.digestPages()
 	for i := range g.pages {
 		if p := &g.pages[i]; p.decoded {
-			n += countDelayedIn(p.entries)
+			n += countRetriesIn(p.entries)
 		} else {
-			n += p.digest.delayed
+			n += p.digest.retries
 		}
 	}
 	return n

@@ -50,7 +50,7 @@ type poll struct {
 }
 
 // poll fills p with records. It first takes the consumer's own claims from earlier connections, then open records that
-// are due, then new records. After an error, the records already in p.records stay claimed.
+// are due, then new records; but see newRecordsGoFirst. After an error, the records already in p.records stay claimed.
 func (g *group) poll(p *poll) error {
 	if p.reclaim {
 		g.reclaim(p.owner)
@@ -60,6 +60,9 @@ func (g *group) poll(p *poll) error {
 	var err error
 	if p.owner != (owner{}) {
 		err = g.redeliver(p, func(s *summary) bool { return s.reserved > 0 }, func(e *entry) bool { return e.status == reserved && e.owner == p.owner })
+	}
+	if err == nil && !p.unfinished && g.newRecordsGoFirst() {
+		err = g.deliverNew(p)
 	}
 	if err == nil {
 		err = g.redeliver(p, func(s *summary) bool { return s.due <= g.at.now }, func(e *entry) bool { return e.status == available })

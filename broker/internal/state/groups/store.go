@@ -51,7 +51,7 @@ func (g *group) reset() {
 // upgrade is set, a missing group or one in format version 1 continues in version 2. See also shardView.shared.
 func (g *group) load(state *shardstate.State, name string, at shardView, upgrade bool) (err error) {
 	stored, exists := state.Get(shardstate.TableGroups, name)
-	*g = group{pages: g.pages[:0], exists: exists, at: at, legacy: !upgrade, dead: deadLetterStore{name: name}}
+	*g = group{pages: g.pages[:0], exists: exists, version: stored.Version, at: at, legacy: !upgrade, dead: deadLetterStore{name: name}}
 	switch {
 	case !exists:
 	case len(stored.Value) == 0:
