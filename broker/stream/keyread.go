@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"slices"
 
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/wire"
@@ -96,24 +95,6 @@ func (s *Shard) OffsetOfLast(ctx context.Context, keys wire.KeyFilter, n int, ma
 		end = from
 	}
 	return offset, nil
-}
-
-// LastOfKey returns the newest committed record of a key, which may be a tombstone. It may scan the whole shard, so ctx should
-// have a deadline.
-func (s *Shard) LastOfKey(ctx context.Context, key []byte) (r Record, found bool, err error) {
-	for {
-		mark := s.Mark()
-		r, matches, err := s.searchLastMatches(ctx, exactKeyQuery(key), 1, s.oldestReadable(), mark)
-		if err != nil {
-			return Record{}, false, err
-		}
-		// Compaction can remove the key's record during the search, in favor of one that was committed after the mark.
-		if s.compactedBefore() <= mark {
-			r.Payload, r.Key, r.Headers, r.Publisher = slices.Clone(r.Payload), key, slices.Clone(r.Headers), slices.Clone(r.Publisher)
-			r.Private = nil
-			return r, matches > 0, nil
-		}
-	}
 }
 
 // IndexServes reports whether the shard's key index, once it is built, can find the records that keys selects.

@@ -26,6 +26,7 @@ type Shard struct {
 	shapes         shapeCaches
 	keys           dispatcher
 	views          viewSet
+	values         recentValues
 
 	queue queue
 	state committedState

@@ -164,6 +164,7 @@ func (set *viewSet) close() {
 
 // restartViews empties the views, because the shard may now have other records at the same offsets.
 func (s *Shard) restartViews() {
+	s.values.restarts.Add(1)
 	set := &s.views
 	set.mu.Lock()
 	defer set.mu.Unlock()

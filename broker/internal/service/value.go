@@ -22,7 +22,24 @@ const (
 	maxValueLookups = 8
 )
 
-var _ = handle(TypedHandler[*wire.ValueGet]{Action: auth.StreamRead, responseBytes: valueBytes, confirmsMissing: true, Serve: valueGet})
+var _ = handle(TypedHandler[*wire.ValueGet]{
+	Action: auth.StreamRead, responseBytes: valueBytes, confirmsMissing: true, Serve: valueGet, inline: recentValue,
+})
+
+// recentValue repeats a recent result if nothing else can have a newer record: no other shard, and no database.
+func recentValue(c *Call, m *wire.ValueGet) wire.Message {
+	l := c.Stream.Layout()
+	if l.Shards > 1 || c.Stream.Standby || c.Shard.Polled() != nil {
+		return nil
+	}
+	r, found, ok := c.Shard.RecentLastOfKey(m.Key)
+	if !ok || !c.Shard.Leads() || l.Outdated(c.Shard.SealedEpoch()) {
+		return nil
+	}
+	result := valueResult(c.Index, &r, found)
+	result.RequestID = m.RequestID
+	return result
+}
 
 func valueGet(ctx context.Context, c *Call, m *wire.ValueGet) (_ wire.Message, err error) {
 	v := &valueSearch{stream: c.Stream, layout: c.Stream.Layout()}
@@ -163,11 +180,16 @@ func (v *valueSearch) lastOfKey(ctx context.Context, shard *stream.Shard, index 
 		return nil, err
 	case !shard.Leads():
 		return nil, stream.ErrNotLeader
-	case !found:
-		return &wire.ValueResult{Shard: index}, nil
 	}
-	return &wire.ValueResult{Shard: index, Record: &wire.StreamRecord{
+	return valueResult(index, &r, found), nil
+}
+
+func valueResult(shard uint32, r *stream.Record, found bool) *wire.ValueResult {
+	if !found {
+		return &wire.ValueResult{Shard: shard}
+	}
+	return &wire.ValueResult{Shard: shard, Record: &wire.StreamRecord{
 		Offset: r.Offset, Payload: r.Payload, Publisher: string(r.Publisher), TimestampMicros: uint64(r.TimeMicros),
 		Keyed: true, Key: r.Key, Headers: r.Headers, RecordFields: r.Fields(),
-	}}, nil
+	}}
 }

@@ -136,3 +136,33 @@ func TestValueIsNotReadMoreSlowlyThanTombstonesExpire(t *testing.T) {
 		s.core.Disk().SetReadLatency(0)
 	})
 }
+
+func TestRepeatedValueReadsNoticeEveryChange(t *testing.T) {
+	for _, durability := range []string{"Memory", "Durable"} {
+		t.Run(durability, func(t *testing.T) {
+			eachHTTPSite(t, func(t *testing.T, s *httpSite) {
+				key, c := keyVisiting(map[uint32]uint32{4: 3}), s.at.Client()
+				want := func(when, value string) {
+					t.Helper()
+					for range 3 {
+						if e, _, err := c.Value(t.Context(), brokertest.StreamOf("s"), []byte(key)); err != nil || string(e.Payload) != value {
+							t.Fatalf("value %s: got %q and error %v, want %q", when, e.Payload, err, value)
+						}
+					}
+				}
+				retention := admin.Retention{MaxAge: admin.Duration(time.Minute), MaxBytes: 1 << 20}
+				brokertest.CreateStream(t, s.core, admin.StreamSpec{Name: brokertest.Named("s"), Durability: durability, Retention: retention})
+				want("before a write", "")
+				s.storeWords(key + "=1")
+				want("after a write", "1")
+				time.Sleep(5 * time.Minute)
+				want("after it expired", "")
+				s.storeWords(key + "=2")
+				want("after another write", "2")
+				s.growTo(4)
+				s.storeWords(key + "=3")
+				want("after the key moved", "3")
+			})
+		})
+	}
+}
