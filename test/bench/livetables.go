@@ -49,7 +49,7 @@ func (s settings) valueCases(p *plan) {
 	const name, users = "live tables: values", 1000
 	keys := max(s.updates/users, 1) * users
 	result := s.addTableGroup(p, name, "values", "--keys", strconv.Itoa(keys), "--reads", strconv.Itoa(max(keys/20, 1)),
-		"--tables", strconv.Itoa(s.manySubscribers), "--size", "100", "--warmup", (30 * s.duration).String())
+		"--tables", strconv.Itoa(min(s.manySubscribers, 300)), "--size", "100", "--warmup", (30 * s.duration).String())
 	for _, r := range []struct{ label, name string }{{"NATS", "nats"}, tableReaders[0], tableReaders[1]} {
 		for _, phase := range []string{"hot", "any", "table"} {
 			label := fmt.Sprintf("%d keys, %s: CPU for each value, %s", keys, r.label, phase)
