@@ -45,7 +45,8 @@ func (c *Cursor) EventAt(offset uint64) (e Event, ok bool) { return c.l.EventAt(
 // for scattered offsets. If ok is false, the caller must use a Cursor, which also reports any error.
 func (l *Log) EventAt(offset uint64) (e Event, ok bool) {
 	s := l.segmentWith(offset)
-	if l.cfg.ReadCache == nil || s == nil || s.headerErr != nil || offset < l.Oldest() || offset >= l.Next() {
+	retained := s != nil && offset >= l.Oldest() && offset < l.Next()
+	if l.cfg.ReadCache == nil || !retained || s.headerErr != nil {
 		return Event{}, false
 	}
 	f, ok, err := s.acquire(l.fs)

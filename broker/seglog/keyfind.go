@@ -136,7 +136,8 @@ func (l *Log) findRecentKeys(q *KeyQuery, hashes []uint64, out KeyRange, indexEn
 		offset := indexEnd + e%maxKeyRunSpan
 		_, matches := slices.BinarySearch(hashes, e-e%maxKeyRunSpan)
 		repeats := len(out.Candidates) > 0 && out.Candidates[len(out.Candidates)-1] == offset
-		if matches && !repeats && offset >= out.From && offset < out.To {
+		inRange := offset >= out.From && offset < out.To
+		if matches && inRange && !repeats {
 			out.Candidates = append(out.Candidates, offset)
 		}
 	}

@@ -167,7 +167,8 @@ func (l *Log) renewKeyIndex() error {
 // removeFormerKeyRuns deletes the former runs once they are of no use.
 func (l *Log) removeFormerKeyRuns(suspect *keyRun) {
 	former := loadRuns(&l.keys.former)
-	if len(former) == 0 || l.keyIndexEnd() < endOfRuns(former) && l.keyIndexIsBehind() && !slices.Contains(former, suspect) {
+	needed := l.keyIndexEnd() < endOfRuns(former) && l.keyIndexIsBehind()
+	if len(former) == 0 || needed && !slices.Contains(former, suspect) {
 		return
 	}
 	l.keys.former.Store(nil)

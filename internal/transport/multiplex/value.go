@@ -19,7 +19,7 @@ func appendValueMessage(dst []byte, message wire.Message) ([]byte, bool) {
 		w.uint("request_id", m.RequestID)
 	case *wire.ValueResult:
 		r := m.Record
-		if r != nil && (r.RecordFields != wire.RecordFields{} || !r.Keyed || len(r.Key) == 0) {
+		if r != nil && !isUsualValue(r) {
 			return dst, false
 		}
 		if w.uint("shard", uint64(m.Shard)); r != nil {
@@ -31,6 +31,10 @@ func appendValueMessage(dst []byte, message wire.Message) ([]byte, bool) {
 		return dst, false
 	}
 	return w.b, true
+}
+
+func isUsualValue(r *wire.StreamRecord) bool {
+	return r.RecordFields == wire.RecordFields{} && r.Keyed && len(r.Key) > 0
 }
 
 func appendValueRecord(dst []byte, r *wire.StreamRecord) []byte {

@@ -114,9 +114,10 @@ func (c *Issuer) checkConflict(earlier []Issuer) error {
 
 // checkURL requires HTTPS, except on loopback.
 func checkURL(field, text string) error {
-	u, err := url.Parse(text)
-	if err == nil && u.Hostname() != "" && (u.Scheme == "https" || u.Scheme == "http" && network.IsLoopback(u.Hostname())) {
-		return nil
+	if u, err := url.Parse(text); err == nil && u.Hostname() != "" {
+		if u.Scheme == "https" || u.Scheme == "http" && network.IsLoopback(u.Hostname()) {
+			return nil
+		}
 	}
 	return fmt.Errorf("%s %q must be an HTTPS URL, such as https://login.example.com", field, text)
 }
