@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,10 +71,10 @@ func TestEventAtEqualsAScanWhileTheLogChanges(t *testing.T) {
 
 func TestCompactedLogKeepsItsKeyIndexReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, allow := newDisk(t), true
+		d, refuse := newDisk(t), new(atomic.Bool)
 		cfg := d.compactConfig()
 		cfg.IndexEvery = 64
-		cfg.ReserveKeyIndexer = func(int64) (func(), bool) { return func() {}, allow }
+		cfg.ReserveKeyIndexer = func(int64) (func(), bool) { return func() {}, !refuse.Load() }
 		l, _ := mustOpen(t, cfg)
 		defer func() { mustClose(t, l) }()
 		for i := range uint64(1000) {
@@ -86,18 +87,18 @@ func TestCompactedLogKeepsItsKeyIndexReady(t *testing.T) {
 				t.Errorf("first query %s: got %+v, want the candidates %v", when, got, candidates)
 			}
 		}
-		allow = false
+		refuse.Store(true)
 		l.SetRetention(Retention{Compacted: true})
 		synctest.Wait()
-		allow = true
+		refuse.Store(false)
 		time.Sleep(2 * keyIndexRetry)
 		want("after compaction was enabled while memory was short", 7, 507)
 
-		allow = false
+		refuse.Store(true)
 		mustCompact(t, l, CompactOptions{Point: l.Next()})
 		want("while the index cannot be renewed", 7, 507)
 		before := l.keys.bytes()
-		allow = true
+		refuse.Store(false)
 		time.Sleep(2 * keyIndexRetry)
 		want("after the renewal", 507)
 		ls, err := listDir(d.fs, diskDir)
