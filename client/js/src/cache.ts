@@ -2,6 +2,7 @@ import type { Connection } from "./connection.js";
 import { type Bytes, Content, contentOf, parseExact, query, toBytes, toText } from "./encoding.js";
 import { FelixError } from "./errors.js";
 import { checkOptions, FOLLOW_OPTIONS } from "./options.js";
+import { bindMembers } from "./proxy.js";
 import type { Requester } from "./requests.js";
 import type { Request, Response } from "./socket.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
@@ -74,6 +75,7 @@ export class Cache {
 
   /** @internal */
   constructor(connection: Connection, requester: Requester, path: string) {
+    bindMembers(this, Cache.prototype);
     this.#connection = connection;
     this.#requester = requester;
     this.#path = path;

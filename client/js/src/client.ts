@@ -1,6 +1,7 @@
 import { Cache } from "./cache.js";
 import { Connection } from "./connection.js";
 import { percentEncode } from "./encoding.js";
+import { bindMembers } from "./proxy.js";
 import { Publisher } from "./publisher.js";
 import { Requester } from "./requests.js";
 import { Stream } from "./stream.js";
@@ -24,6 +25,7 @@ export class Client {
     if (typeof WebSocket === "undefined") {
       throw new Error("the Felix client requires WebSocket, which Node.js has from version 22");
     }
+    bindMembers(this, Client.prototype);
     this.#tenant = tenant;
     this.#connection = new Connection(options);
     this.#requester = new Requester(this.#connection, timeoutMs);
@@ -43,6 +45,7 @@ export class Client {
   /**
    * Gets a new token now, and resolves when the broker has accepted it. No request is sent meanwhile.
    * If its subject differs, all subscriptions and pending requests fail with the code `user_changed`.
+   * If the token function returns null, they fail with `signed_out`, and this call resolves.
    * Pending writes also fail if the previous user is unknown. After a failure, the client reconnects with a new token.
    */
   renewToken(): Promise<void> {

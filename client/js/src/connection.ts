@@ -6,10 +6,19 @@ import { backoff, Condition, until } from "./wait.js";
 
 const CONNECT_TIMEOUT_MS = 15_000;
 const MAX_SPREAD_MS = 60_000;
-/** Operations fail after the broker has rejected this many consecutive tokens from the callback. */
+/** Operations other than tables fail after the broker has rejected this many consecutive tokens from the callback. */
 const MAX_REJECTIONS = 3;
 
 const isForbidden = (error: unknown) => error instanceof FelixError && error.code === "forbidden";
+
+/** @internal Tables outlast rejected tokens, and writes must not pass to another user. */
+export type OperationKind = "read" | "write" | "table";
+
+/** @internal Callbacks for the events of a connection. */
+export interface Watcher {
+  /** Receives each failure to connect. */
+  onFailure?(error: Error): void;
+}
 
 /** @internal Provides an authenticated socket. It connects on demand, reconnects with backoff and renews the token. */
 export class Connection {
@@ -17,9 +26,8 @@ export class Connection {
   readonly #url: string;
   readonly #closer = new AbortController();
   readonly #changed = new Condition();
-  readonly #operations = new Set<AbortController>();
-  /** The operations that change data. */
-  readonly #writes = new WeakSet<AbortController>();
+  readonly #operations = new Map<AbortController, OperationKind>();
+  readonly #watchers = new Set<Watcher>();
   readonly #sockets = new Set<Socket>();
   /** Ends every backoff. */
   readonly #reachable = new Condition();
@@ -62,19 +70,24 @@ export class Connection {
     globalThis.addEventListener?.("offline", () => this.#probe(), { signal: this.#closer.signal });
   }
 
-  /** Aborts when the current user is replaced. */
+  /** Aborts when the current user is replaced or signs out. */
   get user(): AbortSignal {
     return this.#user.signal;
   }
 
+  /** Calls the watcher until the signal aborts. */
+  watch(watcher: Watcher, signal: AbortSignal): void {
+    if (!signal.aborted) {
+      this.#watchers.add(watcher);
+      signal.addEventListener("abort", () => this.#watchers.delete(watcher));
+    }
+  }
+
   /** Runs an operation. Its controller aborts if the user changes, or the client closes or cannot authenticate. */
-  async run<T>(controller: AbortController, operation: () => Promise<T>, writes = false): Promise<T> {
+  async run<T>(controller: AbortController, operation: () => Promise<T>, kind: OperationKind): Promise<T> {
     this.#closer.signal.throwIfAborted();
     controller.signal.throwIfAborted();
-    this.#operations.add(controller);
-    if (writes) {
-      this.#writes.add(controller);
-    }
+    this.#operations.set(controller, kind);
     try {
       return await operation();
     } finally {
@@ -111,7 +124,7 @@ export class Connection {
   async renewToken(): Promise<void> {
     const socket = this.#current;
     const identified = (this.#subjects.token ?? this.#subjects.broker) !== undefined;
-    const unattributed = identified ? [] : [...this.#operations].filter((controller) => this.#writes.has(controller));
+    const unattributed = identified ? [] : this.#operationsOf("write");
     this.#requestedRenewals++;
     this.#latestRequested = this.renewals + 1;
     try {
@@ -158,8 +171,12 @@ export class Connection {
     this.#sockets.forEach((socket) => socket.close(error.message));
   }
 
+  #operationsOf(...kinds: OperationKind[]): AbortController[] {
+    return [...this.#operations].filter(([, kind]) => kinds.includes(kind)).map(([controller]) => controller);
+  }
+
   #abortOperations(error: Error): void {
-    this.#operations.forEach((controller) => controller.abort(error));
+    this.#operations.forEach((_, controller) => controller.abort(error));
   }
 
   /** Checks the sockets after a change of network. They may be dead, but a local broker needs no network. */
@@ -175,9 +192,19 @@ export class Connection {
     this.#probe();
   }
 
-  /** Ends the previous user's operations and sockets. `keep` is a socket of the new user. */
   #changeUser(keep?: Socket): void {
-    const error = clientError("user_changed", "fatal", "the new token belongs to another user");
+    this.#endUser(clientError("user_changed", "fatal", "the new token belongs to another user"), keep);
+  }
+
+  /** Ends the user's operations. The next operation calls the token function again, without a backoff. */
+  #signOut(): void {
+    this.#endUser(clientError("signed_out", "fatal", "the user is signed out, because the token function returned null"));
+    this.#failures = 0;
+    this.#lost = undefined;
+  }
+
+  /** Ends the previous user's operations and sockets. `keep` is a socket of the new user. */
+  #endUser(error: Error, keep?: Socket): void {
     this.#user.abort(error);
     this.#user = new AbortController();
     this.#subjects = {};
@@ -197,7 +224,7 @@ export class Connection {
   }
 
   /** Runs one authentication at a time, so that a slow callback cannot bring back the previous user's token. */
-  #serialize(task: () => Promise<void>): Promise<void> {
+  #serialize<T>(task: () => Promise<T>): Promise<T> {
     const done = this.#authentications.then(task);
     this.#authentications = done.catch(() => undefined);
     return done;
@@ -217,15 +244,23 @@ export class Connection {
             await this.#awaitTurn(signal);
           }
         }
-        await this.#serialize(async () => (this.#current ? undefined : this.#presentNewToken()));
+        const signedIn = await this.#serialize(async () => this.#current !== undefined || this.#presentNewToken());
+        if (!signedIn) {
+          break;
+        }
       } catch (thrown) {
         const error = (this.lastError = asError(thrown));
         this.report(error);
+        this.#watchers.forEach((watcher) => watcher.onFailure?.(error));
         unreachable = error instanceof FelixError && ["disconnected", "draining"].includes(error.code);
         const rejected = error instanceof FelixError && error.retry === "fatal";
         // By default a revocation also rejects the tokens of the following minute, so those rejections do not count.
-        if (rejected && (typeof this.#options.token === "string" || (error.reason !== "revoked" && ++rejections >= MAX_REJECTIONS))) {
-          this.#abortOperations(error);
+        rejections += rejected && error.reason !== "revoked" ? 1 : 0;
+        const isFixed = typeof this.#options.token === "string";
+        if (rejected && (isFixed || rejections >= MAX_REJECTIONS)) {
+          // A table that remains starts this loop again.
+          const failed = isFixed ? [...this.#operations.keys()] : this.#operationsOf("read", "write");
+          failed.forEach((controller) => controller.abort(error));
           this.#failures++;
           break;
         }
@@ -246,9 +281,13 @@ export class Connection {
     }
   }
 
-  /** Fetches a token, and authenticates with it on the current socket or, failing that, on a new one. */
-  async #presentNewToken(): Promise<void> {
+  /** Fetches a token, and authenticates with it on the current socket or, failing that, on a new one. Returns false if the user is signed out. */
+  async #presentNewToken(): Promise<boolean> {
     const token = await fetchToken(this.#options.token, this.#current?.closed ?? this.#closer.signal);
+    if (token === null) {
+      this.#signOut();
+      return false;
+    }
     this.#identify(token);
     try {
       if (this.#current) {
@@ -265,6 +304,7 @@ export class Connection {
       await this.#open(token);
     }
     this.#scheduleRenewal(renewalDelay(token, Date.now()), 0);
+    return true;
   }
 
   async #open(token: string): Promise<void> {

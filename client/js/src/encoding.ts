@@ -12,6 +12,11 @@ export class Content {
     this.#value = value;
   }
 
+  /** @internal Vue does not wrap an object with its own tag in a Proxy, through which the methods would fail. */
+  get [Symbol.toStringTag](): string {
+    return "Content";
+  }
+
   bytes(): Uint8Array {
     return toBytes(this.#value);
   }

@@ -9,7 +9,7 @@ export interface ErrorBody {
   detail?: { reason?: string; retry_after_ms?: number; available?: bigint };
 }
 
-/** An error from a broker, or from the client with the code `disconnected`, `timeout`, `aborted`, `user_changed`, `unsupported`, `table_full` or `closed`. */
+/** An error from a broker, or from the client with the code `disconnected`, `timeout`, `aborted`, `user_changed`, `signed_out`, `unsupported`, `table_full` or `closed`. */
 export class FelixError extends Error {
   override readonly name = "FelixError";
   readonly code: string;

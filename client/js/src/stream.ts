@@ -2,6 +2,7 @@ import type { Connection } from "./connection.js";
 import { type Bytes, keyBytes, parseExact, percentEncode, query, toBytes, toText } from "./encoding.js";
 import { FelixError } from "./errors.js";
 import { checkOptions, FOLLOW_OPTIONS } from "./options.js";
+import { bindMembers } from "./proxy.js";
 import type { Publisher } from "./publisher.js";
 import { decodeEvent, decodeLatest, decodeRecord, decodeWithSynced, type Gap, type LatestEvent, type StreamEvent, type StreamRecord, type Synced } from "./records.js";
 import type { Requester } from "./requests.js";
@@ -104,6 +105,7 @@ export class Stream {
 
   /** @internal */
   constructor(connection: Connection, requester: Requester, publisher: Publisher, path: string) {
+    bindMembers(this, Stream.prototype);
     this.#connection = connection;
     this.#requester = requester;
     this.#publisher = publisher;

@@ -2,6 +2,7 @@ import type { Connection } from "./connection.js";
 import { parseExact } from "./encoding.js";
 import { asError, clientError, type ErrorBody, explainUnsupported, FelixError, isTransient } from "./errors.js";
 import { EventParser } from "./events.js";
+import { bindMembers } from "./proxy.js";
 import type { Socket } from "./socket.js";
 import { backoff, Condition, until } from "./wait.js";
 
@@ -17,7 +18,8 @@ export interface FollowOptions {
 /**
  * @internal Converts an event's type and data. It returns undefined to skip the event, or an error to end the subscription.
  * It also receives the type `interrupted` after the last event of each request, whose data is whether that was a hand-over.
- * The decoder of a table receives the type `suspect`, whose data is whether the socket may be dead.
+ * The decoder of a table receives the type `suspect`, whose data is whether the socket may be dead, and the type `failure`,
+ * whose data is an error of the request that the subscription retries.
  */
 export type Decoder<T> = (type: string, data: unknown) => T | FelixError | undefined;
 
@@ -59,6 +61,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
     if (typeof (after ?? "") !== "string") {
       throw new TypeError("after must be a subscription's position, null or undefined");
     }
+    bindMembers(this, Subscription.prototype);
     this.#connection = connection;
     this.#user = connection.user;
     this.#path = path;
@@ -73,7 +76,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
     }
     this.ready = new Promise((resolve, reject) => {
       this.#onStart = resolve;
-      connection.run(this.#controller, () => this.#follow()).catch((thrown: unknown) => {
+      connection.run(this.#controller, () => this.#follow(), isTable ? "table" : "read").catch((thrown: unknown) => {
         const error = explainUnsupported(asError(thrown));
         signal?.removeEventListener("abort", close);
         reject(error);
@@ -194,7 +197,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
         retryAfterMs = error.retryAfterMs;
         // A subscription to several shards starts without an unavailable one, and later ends with that shard's error.
         if (this.#starts > starts ? !ROUTINE_ENDS.some((end) => end === error.code || end === error.reason) : error.status !== undefined) {
-          this.#connection.report(error);
+          this.#report(error);
         }
       }
       if (this.#starts > starts) {
@@ -204,6 +207,14 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
       if (!socket.closed.aborted) {
         await this.#connection.pause(backoff(failures, retryAfterMs), signal);
       }
+    }
+  }
+
+  #report(error: FelixError): void {
+    this.#connection.report(error);
+    if (this.#isTable) {
+      this.#accept("failure", error);
+      this.#changed.notify();
     }
   }
 

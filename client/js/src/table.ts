@@ -1,6 +1,8 @@
+import { BatchTimer } from "./batchtimer.js";
 import type { Connection } from "./connection.js";
 import type { Bytes } from "./encoding.js";
 import { asError, clientError } from "./errors.js";
+import { bindMembers } from "./proxy.js";
 import { decodeLatest, type LatestEvent, type StreamRecord } from "./records.js";
 import { rowKey, Rows, type TableChange } from "./rows.js";
 import { type Decoder, type FollowOptions, Subscription } from "./subscription.js";
@@ -10,19 +12,32 @@ export interface TableSnapshot {
   /** Each key's current record. The map's identity changes only with its content. */
   readonly records: ReadonlyMap<string, StreamRecord>;
   readonly synced: boolean;
+  /** The permanent error that ended the table. */
   readonly error: Error | undefined;
+  /** The latest failure that the table is retrying. Undefined while the table is synced, and after it has ended. */
+  readonly lastError: Error | undefined;
 }
 
-type TableEvent = LatestEvent | { type: "interrupted" | "suspect"; data: unknown };
+type TableEvent = LatestEvent | { type: "start" | "interrupted" | "suspect" | "failure"; data: unknown };
 type Listener = (changes: readonly TableChange[]) => void;
 
-const BATCH_MS = 16;
-/** A snapshot copies the keys once per batch, so a larger table has longer batches. */
-const KEYS_PER_BATCH_MS = 1000;
+/** How long a table that resumes waits for all shards, before it shows the changes of those that are available. */
+const PARTIAL_AFTER_MS = 2000;
 /** A table stays synced for this long while it moves to an emptier broker. */
 const HAND_OVER_GRACE_MS = 2000;
 
-const decode: Decoder<TableEvent> = (type, data) => (type === "interrupted" || type === "suspect" ? { type, data } : decodeLatest(type, data));
+const decode: Decoder<TableEvent> = (type, data) => {
+  switch (type) {
+    case "start":
+      return decodeLatest(type, data) ?? { type, data };
+    case "interrupted":
+    case "suspect":
+    case "failure":
+      return { type, data };
+    default:
+      return decodeLatest(type, data);
+  }
+};
 
 /**
  * A map of each key's current record. It resumes or rebuilds itself after a failure. Get one from `Stream.table`.
@@ -38,15 +53,23 @@ export class Table implements Iterable<[string, StreamRecord]> {
   readonly #closer = new AbortController();
   #onReady!: () => void;
   #onEnd!: (error: Error) => void;
-  /** The state of the subscription. It is ahead of the visible state by up to one batch. */
-  #phase: "loading" | "rebuilding" | "synced" | "ended" = "loading";
+  readonly #batch = new BatchTimer(() => this.#publish());
+  /** The state of the subscription. It is ahead of the visible state by up to one batch. Changes are hidden while it is `loading`. */
+  #phase: "loading" | "partial" | "synced" | "ended" = "loading";
+  /** The stream's shard count at the start of the latest request. */
+  #shards: number | undefined;
+  /** The value of #shards at the latest `synced`. Undefined during the first load and a rebuild. */
+  #syncedShards: number | undefined;
+  /** The next value of `lastError`. */
+  #failure: Error | undefined;
   /** Whether the connection may be dead. If it responds after all, the subscription continues. */
   #suspect = false;
-  #timer: number | undefined;
+  #partialTimer: number | undefined;
   /** Runs while the table is moving to another broker and still counts as synced. */
   #graceTimer: number | undefined;
   #synced = false;
   #error: Error | undefined;
+  #lastError: Error | undefined;
   #records: ReadonlyMap<string, StreamRecord> | undefined;
   #snapshot: TableSnapshot | undefined;
 
@@ -55,6 +78,7 @@ export class Table implements Iterable<[string, StreamRecord]> {
     if (!Number.isSafeInteger(maxBytes) || maxBytes < 1) {
       throw new RangeError("maxBytes must be a positive integer");
     }
+    bindMembers(this, Table.prototype);
     this.#maxBytes = maxBytes;
     this.#subscription = new Subscription(connection, path, decode, { bufferBytes, signal }, true);
     this.ready = new Promise((resolve, reject) => {
@@ -67,6 +91,7 @@ export class Table implements Iterable<[string, StreamRecord]> {
     signal?.addEventListener("abort", () => this.close(), untilClosed);
     // This outlasts a failure, because a failed table still has the previous user's values.
     user.addEventListener("abort", () => this.#end(asError(user.reason), true), untilClosed);
+    connection.watch({ onFailure: (error) => this.#noteFailure(error) }, this.#closer.signal);
     void this.#follow();
   }
 
@@ -75,9 +100,14 @@ export class Table implements Iterable<[string, StreamRecord]> {
     return this.#synced;
   }
 
-  /** The permanent error that ended the table. Its last values remain, except after `user_changed`. */
+  /** The permanent error that ended the table. Its last values remain, except after `user_changed` and `signed_out`. */
   get error(): Error | undefined {
     return this.#error;
+  }
+
+  /** The latest failure that the table is retrying. Undefined while the table is synced, and after it has ended. */
+  get lastError(): Error | undefined {
+    return this.#lastError;
   }
 
   get size(): number {
@@ -97,7 +127,7 @@ export class Table implements Iterable<[string, StreamRecord]> {
   }
 
   /**
-   * Calls the listener after each batch of changes, and when `synced` or `error` changes. Returns a function that removes it.
+   * Calls the listener after each batch of changes, and when `synced`, `error` or `lastError` changes. Returns a function that removes it.
    * An exception from the listener goes to `console.error`.
    */
   readonly subscribe = (listener: (changes: readonly TableChange[]) => void): (() => void) => {
@@ -109,10 +139,10 @@ export class Table implements Iterable<[string, StreamRecord]> {
     return () => void this.#listeners.delete(own);
   };
 
-  /** Returns the same object until the content, `synced` or `error` changes. */
+  /** Returns the same object until the content, `synced`, `error` or `lastError` changes. */
   readonly getSnapshot = (): TableSnapshot => {
     this.#records ??= new Map(this.#rows.visible);
-    return (this.#snapshot ??= Object.freeze({ records: this.#records, synced: this.#synced, error: this.#error }));
+    return (this.#snapshot ??= Object.freeze({ records: this.#records, synced: this.#synced, error: this.#error, lastError: this.#lastError }));
   };
 
   /** Stops following the stream. The last values remain readable. */
@@ -128,7 +158,7 @@ export class Table implements Iterable<[string, StreamRecord]> {
           return;
         }
         this.#apply(event);
-        this.#timer ??= setTimeout(() => this.#publish(), BATCH_MS + this.size / KEYS_PER_BATCH_MS);
+        this.#batch.start(this.size);
       }
       if (this.#phase !== "ended") {
         this.close(); // the client was closed
@@ -149,35 +179,87 @@ export class Table implements Iterable<[string, StreamRecord]> {
           throw clientError("table_full", "fatal", `the table exceeds ${this.#maxBytes} bytes; select fewer keys or raise maxBytes`);
         }
         break;
+      case "start":
+        this.#shards = (event.data as { shards?: number }).shards;
+        this.#expectLoad();
+        break;
       case "reset":
+        this.#syncedShards = undefined;
+        this.#expectLoad();
+        this.#endGrace();
         this.#rows.stageClear();
-        this.#phase = "rebuilding";
         break;
       case "synced":
         this.#endGrace();
+        this.#stopPartialTimer();
         this.#phase = "synced";
+        this.#syncedShards = this.#shards;
+        this.#failure = undefined;
         break;
       case "interrupted":
-        this.#suspect = false;
-        if (event.data === true && this.#phase === "synced") {
-          this.#graceTimer ??= setTimeout(() => {
-            this.#interrupt();
-            this.#publish();
-          }, HAND_OVER_GRACE_MS);
-        } else {
-          this.#interrupt();
-        }
+        this.#interrupt(event.data === true);
+        this.#publish(); // outdated values must not count as synced for another batch
         break;
       case "suspect":
         this.#suspect = event.data === true;
+        this.#publish();
+        break;
+      case "failure":
+        this.#noteFailure(asError(event.data));
         break;
     }
   }
 
-  /** A rebuild continues in the next request. */
-  #interrupt(): void {
-    this.#endGrace();
-    this.#phase = this.#phase === "synced" ? "loading" : this.#phase;
+  /**
+   * Prepares for a load, whose records stay hidden until `synced`. Among them can be a key's value from before shards were
+   * added, which a later record of the load replaces or deletes.
+   *
+   * An unavailable shard delays `synced` for as long as its outage lasts, and must not freeze the keys of the other shards.
+   * If the table was synced with the same shards, no key has changed its shard, so a load that takes too long becomes visible.
+   */
+  #expectLoad(): void {
+    const resumesSameShards = this.#syncedShards !== undefined && this.#syncedShards === this.#shards;
+    if (!resumesSameShards) {
+      this.#stopPartialTimer();
+      this.#beginLoad();
+    } else if (this.#phase === "loading") {
+      this.#partialTimer ??= setTimeout(() => {
+        this.#phase = "partial";
+        this.#publish();
+      }, PARTIAL_AFTER_MS);
+    }
+  }
+
+  /** Hides further changes. It first publishes the earlier ones, so that they do not wait for the load. */
+  #beginLoad(): void {
+    if (this.#phase !== "loading") {
+      this.#publish();
+      this.#phase = "loading";
+    }
+  }
+
+  #interrupt(handedOver: boolean): void {
+    const wasSynced = this.#phase === "synced";
+    if (wasSynced) {
+      this.#beginLoad();
+    }
+    this.#suspect = false;
+    if (!handedOver) {
+      this.#endGrace();
+    } else if (wasSynced) {
+      this.#graceTimer = setTimeout(() => {
+        this.#endGrace();
+        this.#publish();
+      }, HAND_OVER_GRACE_MS);
+    }
+  }
+
+  /** Records a failure that the client retries. A repeated one does not notify the listeners again. */
+  #noteFailure(error: Error): void {
+    if (this.#phase !== "ended" && error.message !== this.#failure?.message) {
+      this.#failure = error;
+      this.#batch.start(this.size);
+    }
   }
 
   #endGrace(): void {
@@ -185,35 +267,48 @@ export class Table implements Iterable<[string, StreamRecord]> {
     this.#graceTimer = undefined;
   }
 
+  #stopPartialTimer(): void {
+    clearTimeout(this.#partialTimer);
+    this.#partialTimer = undefined;
+  }
+
   #end(error: Error | undefined, clear = false): void {
     if (clear) {
       this.#rows.stageClear();
-    } else if (this.#phase === "rebuilding") {
+    } else if (this.#phase === "loading") {
       this.#rows.abandon();
     }
     this.#endGrace();
+    this.#stopPartialTimer();
     this.#phase = "ended";
+    this.#failure = undefined;
     this.#subscription.close();
     this.#onEnd(error ?? clientError("closed", "fatal", "the table is closed"));
     this.#publish(error);
   }
 
-  /** Makes a batch visible. A rebuild becomes visible only as a whole, so that no value moves backwards. */
+  /** Makes a batch visible, and notifies the listeners. A load becomes visible only as a whole. */
   #publish(error?: Error): void {
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
-    const changes = this.#phase === "rebuilding" ? [] : this.#rows.commit();
-    const synced = this.#phase === "synced" && !this.#suspect;
+    this.#batch.stop();
+    const changes = this.#phase === "loading" ? [] : this.#rows.commit();
+    const isLive = this.#phase === "synced" && !this.#suspect;
+    const synced = isLive || this.#graceTimer !== undefined;
+    const lastError = synced ? undefined : this.#failure;
+    const sameStatus = synced === this.#synced && error === this.#error && lastError === this.#lastError;
     if (changes.length > 0) {
       this.#records = undefined;
-    } else if (synced === this.#synced && error === this.#error) {
+    } else if (sameStatus) {
       return;
     }
     this.#synced = synced;
     this.#error = error;
+    this.#lastError = lastError;
     this.#snapshot = undefined;
     if (synced) {
       this.#onReady();
+    }
+    if (this.#phase !== "ended") {
+      this.#batch.start(this.size); // before the listeners run, so that it measures them
     }
     // Listeners run later, so that they can use the client even if it is in the middle of changing its user.
     for (const listener of this.#listeners) {

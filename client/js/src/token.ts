@@ -22,17 +22,24 @@ export function renewalDelay(token: string, now: number): number | undefined {
   return left <= 0 ? 30_000 : Math.min(Math.max(left * (0.6 + 0.2 * Math.random()), 500), 86_400_000) || undefined;
 }
 
-/** @internal Returns the fixed token, or a new one from the callback. */
-export async function fetchToken(token: ClientOptions["token"], signal: AbortSignal): Promise<string> {
+/** @internal Returns the fixed token, or a new one from the callback. Null means that the user is signed out. */
+export async function fetchToken(token: ClientOptions["token"], signal: AbortSignal): Promise<string | null> {
   signal.throwIfAborted();
   let timer: number | undefined;
-  const fetched = new Promise<string>((resolve, reject) => {
+  const fetched = new Promise<string | null>((resolve, reject) => {
     timer = setTimeout(() => reject(new Error("the token callback timed out")), CALLBACK_TIMEOUT_MS);
     Promise.resolve(typeof token === "string" ? token : token()).then(resolve, reject);
   });
   const result = await until(fetched, signal).finally(() => clearTimeout(timer));
+  if (result === null) {
+    return null;
+  }
   if (typeof result !== "string" || result.trim() === "") {
     throw clientError("unauthenticated", "fatal", "the token must be a string that is not empty");
+  }
+  // A proxy's login page or an error's body can be private, so it goes neither to the broker nor into the message.
+  if (typeof token === "function" && /^\s*[<{]/.test(result)) {
+    throw clientError("unauthenticated", "retry", "the token function returned HTML or JSON; return only the token, or null if the user is signed out");
   }
   return result.trim();
 }

@@ -12,6 +12,7 @@ export declare class Client {
     /**
      * Gets a new token now, and resolves when the broker has accepted it. No request is sent meanwhile.
      * If its subject differs, all subscriptions and pending requests fail with the code `user_changed`.
+     * If the token function returns null, they fail with `signed_out`, and this call resolves.
      * Pending writes also fail if the previous user is unknown. After a failure, the client reconnects with a new token.
      */
     renewToken(): Promise<void>;

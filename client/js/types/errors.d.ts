@@ -1,6 +1,6 @@
 /** Specifies whether a failed request was applied and can be repeated. */
 export type RetryClass = "retry" | "retry_after" | "redirect" | "outcome_unknown" | "fatal";
-/** An error from a broker, or from the client with the code `disconnected`, `timeout`, `aborted`, `user_changed`, `unsupported`, `table_full` or `closed`. */
+/** An error from a broker, or from the client with the code `disconnected`, `timeout`, `aborted`, `user_changed`, `signed_out`, `unsupported`, `table_full` or `closed`. */
 export declare class FelixError extends Error {
     readonly name = "FelixError";
     readonly code: string;

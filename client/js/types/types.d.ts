@@ -2,8 +2,11 @@ export interface ClientOptions {
     /** The HTTP port of a broker, relay or proxy, such as `https://felix.example.com`. In a page, it may be relative. */
     url: string | URL;
     tenant: string;
-    /** A token, or a function that the client calls for each connection, before each token expires, and once after `forbidden`. */
-    token: string | (() => string | Promise<string>);
+    /**
+     * A token, or a function that the client calls for each connection, before each token expires, and once after `forbidden`.
+     * The function returns null if the user is signed out, which empties all tables. If it throws, the client tries again.
+     */
+    token: string | (() => string | null | Promise<string | null>);
     /** Time limit in milliseconds of a publish or cache request, including its retries. Defaults to 30,000. */
     timeoutMs?: number | undefined;
     onConnect?: (() => void) | undefined;

@@ -27,9 +27,10 @@ function script(t, options) {
     client,
     requests,
     run,
+    wait,
     stream: client.stream("s"),
-    send: (...events) => act(({ id, socket }) => socket.data(id, events.join("")), 200),
-    fail: (code, message = code) => act(({ id, socket }) => socket.end(id, { status: 400, error: { code, message, retry: "fatal" } }), 200),
+    send: (...events) => act(({ id, socket }) => socket.data(id, events.join("")), 400),
+    fail: (code, message = code) => act(({ id, socket }) => socket.end(id, { status: 400, error: { code, message, retry: "fatal" } }), 400),
     disconnect: () => act(({ socket }) => socket.onclose(), 11_000),
   };
 }
@@ -85,7 +86,7 @@ test("a table applies deletions, ignores records without a key, and resumes", as
   const { stream, send, disconnect, requests } = script(t);
   const table = stream.table();
   await send(start, put(0, "a", "1"), put(1, "b", ""), record(2, { payload: "keyless" }), remove(3, "never"));
-  assert.deepEqual(stateOf(table), [{ a: "1", b: "" }, false, undefined]);
+  assert.deepEqual(stateOf(table), [{}, false, undefined]);
   await send(synced);
   await table.ready;
   await disconnect();
@@ -93,6 +94,139 @@ test("a table applies deletions, ignores records without a key, and resumes", as
   assert.equal(requests.at(-1).headers["Last-Event-ID"], "4");
   await send(start, remove(4, "a"), synced);
   assert.deepEqual([...stateOf(table), table.size, table.has("a")], [{ b: "" }, true, undefined, 1, false]);
+});
+
+const startWith = (shards) => notice("start", { shards, latest_per_key: true });
+
+/** Returns an array that receives the table's values at each notification. */
+function renders(table) {
+  const seen = [];
+  table.subscribe(() => seen.push(texts(table)));
+  return seen;
+}
+
+test("the first load renders once, without the values that it replaces or deletes", async (t) => {
+  const { stream, send, disconnect } = script(t);
+  const seen = renders(stream.table());
+  await send(startWith(4), put(0, "deleted", "1"), put(1, "replaced", "1"));
+  await disconnect();
+  await send(startWith(4), remove(2, "deleted"));
+  await send(put(3, "replaced", "2"), synced);
+  assert.deepEqual(seen, [{ replaced: "2" }]);
+});
+
+test("a table that ends during its first load stays empty", async (t) => {
+  const { stream, send, fail } = script(t);
+  const table = stream.table();
+  await send(start, put(0, "deleted", "1"));
+  await fail("forbidden");
+  assert.deepEqual(stateOf(table), [{}, false, "forbidden"]);
+});
+
+for (const [name, shards, want] of [
+  ["a table that resumes across added shards hides the changes until it is synced", 4, { a: "1" }],
+  ["an unavailable shard does not freeze the keys of the other shards", 2, { a: "2" }],
+]) {
+  test(name, async (t) => {
+    const { stream, send, disconnect, wait } = script(t);
+    const table = stream.table();
+    await send(startWith(2), put(0, "a", "1"), synced);
+    await disconnect();
+    await send(startWith(shards), put(1, "a", "2"));
+    assert.deepEqual(stateOf(table), [{ a: "1" }, false, undefined]);
+    await wait(3000);
+    assert.deepEqual(stateOf(table), [want, false, undefined]);
+    await send(put(2, "a", "3"), synced);
+    assert.deepEqual(stateOf(table), [{ a: "3" }, true, undefined]);
+  });
+}
+
+test("after a slow listener, a table applies the waiting records before it notifies again", async (t) => {
+  const { stream, send, requests } = script(t);
+  const table = stream.table();
+  await send(start, synced);
+  const seen = renders(table);
+  table.subscribe(() => seen.length === 1 && t.mock.timers.setTime(Date.now() + 250));
+  // One record arrives in each millisecond, as if from a backlog that takes longer than one batch.
+  for (let i = 0; seen.length < 2; i++) {
+    requests[0].socket.data(requests[0].id, put(i, "a", `${Math.min(i, 150)}`));
+    await settle();
+    t.mock.timers.tick(1);
+    await settle();
+  }
+  assert.equal(seen[1].a, "150");
+});
+
+test("a client, its streams, tables and subscriptions work through a Proxy", async (t) => {
+  const { client, send, run } = script(t);
+  const wrap = (object) => new Proxy(object, {});
+  const stream = wrap(wrap(client).stream("s"));
+  const table = wrap(stream.table());
+  await send(start, put(0, "a", "1"), synced);
+  assert.deepEqual([...stateOf(table), table.size, table.has("a"), table.get("a").key], [{ a: "1" }, true, undefined, 1, true, "a"]);
+  table.close();
+  const subscription = wrap(stream.subscribe());
+  await send(start, put(0, "a", "1"));
+  assert.deepEqual([(await run(subscription.next())).value.key, subscription.position], ["a", "1"]);
+  wrap(wrap(client).cache("c")).watch().close();
+});
+
+test("a token function that returns null empties the tables, and the client can sign in again", async (t) => {
+  let token = "ann";
+  let calls = 0;
+  const { client, stream, send, fail, disconnect, run, wait } = script(t, { token: () => (calls++, token) });
+  const table = stream.table();
+  await send(start, put(0, "a", "1"), synced);
+  const subscription = stream.subscribe();
+  await send(start, put(0, "a", "1"));
+  token = null;
+  await disconnect();
+  assert.deepEqual(stateOf(table), [{}, false, "signed_out"]);
+  await assert.rejects(subscription.next(), { code: "signed_out" });
+  await wait(60_000);
+  assert.equal(calls, 2);
+  await assert.rejects(run(stream.publish("x")), { code: "signed_out", retry: "fatal" });
+  await assert.rejects(run(stream.table().ready), { code: "signed_out" });
+
+  token = "ann";
+  const again = stream.table();
+  await send(start, put(0, "a", "2"), synced);
+  assert.deepEqual(stateOf(again), [{ a: "2" }, true, undefined]);
+  await fail("invalid_request");
+  token = null;
+  await run(client.renewToken());
+  assert.deepEqual(stateOf(again), [{}, false, "signed_out"]);
+});
+
+for (const [name, failure, message] of [
+  ["a login page", () => "<!doctype html><title>Sign in</title>", /returned HTML/],
+  ["an exception", () => Promise.reject(new Error("status 502")), /status 502/],
+  ["a rejected token", () => "rejected", /unauthenticated/],
+  ["a missing result", () => undefined, /must be a string/],
+]) {
+  test(`a table reports and outlasts ${name} from the token function`, async (t) => {
+    let token = failure;
+    const auth = ({ id, token }, socket) => (token === "good" ? socket.end(id) : socket.fail(id, "unauthenticated", "fatal"));
+    const { stream, send, wait } = script(t, { token: () => token(), auth });
+    const table = stream.table();
+    const seen = renders(table);
+    await wait(120_000);
+    assert.match(table.getSnapshot().lastError.message, message);
+    assert.deepEqual([table.error, seen.length], [undefined, 1]);
+    token = () => "good";
+    await wait(11_000);
+    await send(start, put(0, "a", "1"), synced);
+    assert.deepEqual([...stateOf(table), table.lastError], [{ a: "1" }, true, undefined, undefined]);
+  });
+}
+
+test("a table reports the failure of a shard that it retries", async (t) => {
+  const { stream, send, wait, requests } = script(t);
+  const table = stream.table();
+  await send(start, synced);
+  requests[0].socket.fail(requests[0].id, "shard_unavailable", "retry");
+  await wait(1000);
+  assert.deepEqual([table.synced, table.error, table.lastError?.code], [false, undefined, "shard_unavailable"]);
 });
 
 test("a rebuild keeps the old values through a disconnection, and reports only the differences", async (t) => {

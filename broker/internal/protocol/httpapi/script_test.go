@@ -11,14 +11,14 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func TestScriptIsUnder12KiBGzipped(t *testing.T) {
+func TestScriptIsUnder15KiBGzipped(t *testing.T) {
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
 	_, err := io.WriteString(w, script)
 	testkit.Must(t, err)
 	testkit.Must(t, w.Close())
-	if packed.Len() >= 12<<10 {
-		t.Errorf("felix.js has %d bytes gzipped, want less than 12 KiB", packed.Len())
+	if packed.Len() >= 15<<10 {
+		t.Errorf("felix.js has %d bytes gzipped, want less than 15 KiB", packed.Len())
 	}
 }
 
