@@ -35,8 +35,9 @@ import (
 )
 
 var (
-	_ service.StandbyDirectory   = (*registry.Registry)(nil)
-	_ service.NamespaceDirectory = (*registry.Registry)(nil)
+	_ service.CompressionDirectory = (*registry.Registry)(nil)
+	_ service.StandbyDirectory     = (*registry.Registry)(nil)
+	_ service.NamespaceDirectory   = (*registry.Registry)(nil)
 )
 
 // Broker is a running broker. Start creates it, and Shutdown must be called to release its resources.

@@ -22,6 +22,9 @@ func (s compressedShape) Append(dst []byte, f *Frame) ([]byte, error) {
 // SetCompression changes Config.Compress. Running subscriptions use the new setting from their next write.
 func (s *Shard) SetCompression(on bool) { s.compress.Store(on) }
 
+// Compresses returns the current Config.Compress.
+func (s *Shard) Compresses() bool { return s.compress.Load() }
+
 // syncCompression updates the subscription's encoding and reports whether it is compressed. The encoding is compressed
 // only if the shard enables compression and the subscription opted in.
 func (s *Subscription) syncCompression() bool {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -24,7 +25,7 @@ type abRow struct {
 	paced bool
 }
 
-// rows returns the fan-out loads of `make bench-compare`, and Kafka produce.
+// rows returns the fan-out loads of `make bench-compare`, fan-out to pages, and Kafka produce.
 func (o *abOptions) rows() (rows []abRow) {
 	s := settings{duration: 2 * time.Second, warmup: 500 * time.Millisecond, idleSubscribers: 10000}
 	if o.quick {
@@ -37,6 +38,12 @@ func (o *abOptions) rows() (rows []abRow) {
 		}
 		for _, c := range timing.felixFanoutCommands(w) {
 			rows = append(rows, abRow{w.label() + ", " + c.name, append([]string{o.generator}, c.args...), "--broker-binary", jsonMetric(cpuKey), w.rate > 0})
+		}
+	}
+	for _, w := range []workload{{256, 100, 0}, {256, 1000, 10}} {
+		for _, t := range []struct{ name, flag string }{{"SSE", "--websocket=false"}, {"WebSocket", "--websocket"}} {
+			load := []string{o.peers, "sse", t.flag, "--size", strconv.Itoa(w.size), "--fanout", strconv.Itoa(w.subscribers), "--rate", strconv.Itoa(w.rate)}
+			rows = append(rows, abRow{w.label() + ", " + t.name, append(load, s.timingFlags()...), "--felix", lineMetric(cpuKey), w.rate > 0})
 		}
 	}
 	for _, k := range []struct{ name, workload string }{{"Kafka, 64 producers", "concurrent"}, {"Kafka, 1 batching producer", "batched"}} {

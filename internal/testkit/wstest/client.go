@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/gobwas/ws"
 )
@@ -51,6 +52,9 @@ type Client struct {
 	done    chan struct{}
 	writeMu sync.Mutex
 
+	deflates bool         // whether the broker accepted permessage-deflate
+	received atomic.Int64 // see ReceivedBytes
+
 	mu        sync.Mutex // guards the fields below and those of each Call
 	changed   sync.Cond
 	lastID    uint32
@@ -63,11 +67,11 @@ type Client struct {
 // Dial connects to a base URL such as ws://127.0.0.1:5080. The dialer supplies the network and the TLS configuration.
 func Dial(ctx context.Context, dialer ws.Dialer, base string, header http.Header) (*Client, error) {
 	dialer.Protocols, dialer.Header = []string{"felix.v1"}, ws.HandshakeHeaderHTTP(header)
-	conn, buffered, _, err := dialer.Dial(ctx, base+"/v1/websocket")
+	conn, buffered, handshake, err := dialer.Dial(ctx, base+"/v1/websocket")
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{conn: conn, done: make(chan struct{}), calls: map[uint32]*Call{}}
+	c := &Client{conn: conn, done: make(chan struct{}), calls: map[uint32]*Call{}, deflates: len(handshake.Extensions) > 0}
 	c.changed.L = &c.mu
 	if buffered != nil {
 		go c.read(buffered)
@@ -93,6 +97,10 @@ func (c *Client) read(r io.Reader) {
 	defer close(c.done)
 	for open := true; open; {
 		f, err := ws.ReadFrame(r) //nolint:staticcheck // the peer is the test's own broker, so frame sizes are trusted
+		c.received.Add(int64(ws.HeaderSize(f.Header) + len(f.Payload)))
+		if err == nil && c.deflates && f.Header.Rsv1() {
+			f.Payload = inflate(f.Payload)
+		}
 		if f.Header.OpCode == ws.OpPing {
 			c.SendFrame(ws.NewPongFrame(f.Payload))
 		}
@@ -137,7 +145,11 @@ func (c *Client) SendFrame(f ws.Frame) {
 
 func (c *Client) send(r Request) {
 	line, _ := json.Marshal(r) // cannot fail for strings and numbers
-	c.SendFrame(ws.NewBinaryFrame(append(append(line, '\n'), r.Body...)))
+	f := ws.NewBinaryFrame(append(append(line, '\n'), r.Body...))
+	if c.deflates {
+		f = deflate(f)
+	}
+	c.SendFrame(f)
 }
 
 // Start sends a request.

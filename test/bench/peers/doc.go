@@ -8,6 +8,7 @@
 //	peers sse --fanout 1000 [--felix bin/felix]        # Server-Sent Events from centrifuge or Felix
 //	peers keyed --server centrifuge                    # one key, subject or channel for each connection
 //	peers table-load --readers felix-tcp,nats          # clients that load the current value of every key
+//	peers page-load --shards 4                         # pages that load a table, plain and compressed
 //	peers values --size 100 --warmup 30s               # single values and users' tables among a million keys
 //	peers jobs --workers 1000 --warmup 2s              # one job at a time for many waiting workers
 //	peers table-staleness --duration 5m                # the age of the values that slow readers have

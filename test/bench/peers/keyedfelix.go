@@ -26,11 +26,18 @@ func (s *felixKeys) start(ctx context.Context, o options) error {
 	if err := s.sseServer.start(ctx, o.dir, s.binary); err != nil {
 		return err
 	}
-	c, err := s.connect(ctx)
-	if err == nil {
-		s.publisher, err = c.NewPublisher(keyedStream, client.PublisherConfig{})
-	}
+	_, err := s.openPublisher(ctx)
 	return err
+}
+
+// openPublisher replaces the publisher with one on a new connection.
+func (s *felixKeys) openPublisher(ctx context.Context) (disconnect func() error, _ error) {
+	c, err := s.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.publisher, err = c.NewPublisher(keyedStream, client.PublisherConfig{})
+	return c.Close, err
 }
 
 func (s *sseServer) connect(ctx context.Context) (*client.Client, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strings"
@@ -31,15 +32,22 @@ var _ = register("sse", func(f *flag.FlagSet) scenario {
 	stalled := f.Int("stalled", 0, "number of additional subscribers that do not read")
 	rate := f.Int("rate", 0, "records per second; 0 saturates the subscribers")
 	delay := f.Duration("write-delay", 0, "time for which centrifuge collects messages for one write")
+	webSocket := f.Bool("websocket", false, "subscribe to Felix over WebSockets")
+	compress := f.Bool("compress", false, "enable Felix's delivery compression, and require it")
 	return func(ctx context.Context, o options) (metrics, error) {
 		l := &sseLoad{options: o, server: sseServer{subcommand: []string{centrifugeCommand, "--write-delay", delay.String()}}, rate: *rate, received: make([]atomic.Int64, *fanout)}
+		kind := pageKind{webSocket: *webSocket, compressed: *compress}
+		if kind != (pageKind{}) && *felix == "" {
+			return nil, errors.New("--websocket and --compress require --felix")
+		}
+		l.server.compression = *compress
 		var readers sync.WaitGroup
 		defer readers.Wait()
 		defer l.server.stop()
 		if err := l.server.start(ctx, o.dir, *felix); err != nil {
 			return nil, err
 		}
-		conns, err := l.connect(ctx, *fanout)
+		conns, err := l.subscribe(ctx, kind, *fanout)
 		if err != nil {
 			return nil, err
 		}
@@ -64,6 +72,33 @@ type sseLoad struct {
 	published    int64
 	received     []atomic.Int64
 	disconnected atomic.Bool
+}
+
+// subscribe returns the event streams of n confirmed subscriptions.
+func (l *sseLoad) subscribe(ctx context.Context, kind pageKind, n int) ([]io.Reader, error) {
+	streams := make([]io.Reader, n)
+	if kind == (pageKind{}) {
+		conns, err := l.connect(ctx, n)
+		for i, conn := range conns {
+			streams[i] = conn
+		}
+		return streams, err
+	}
+	return streams, inParallel(sseDialers, func(worker int) error {
+		for i := worker; i < n; i += sseDialers {
+			p, err := l.server.connectPage(ctx, kind, new(atomic.Int64))
+			if err != nil {
+				return err
+			}
+			if streams[i], err = p.subscribe("", 0); err != nil {
+				return err
+			}
+			if _, err := io.ReadFull(streams[i], make([]byte, 1)); err != nil {
+				return fmt.Errorf("subscribe: %w", err)
+			}
+		}
+		return nil
+	})
 }
 
 // connect opens n subscriptions and waits for the first event on each, which confirms the subscription.
@@ -92,7 +127,7 @@ func (l *sseLoad) connect(ctx context.Context, n int) ([]net.Conn, error) {
 	})
 }
 
-func (l *sseLoad) countDeliveries(conn net.Conn, received *atomic.Int64) {
+func (l *sseLoad) countDeliveries(conn io.Reader, received *atomic.Int64) {
 	defer l.disconnected.Store(true)
 	buf := make([]byte, 8<<10)
 	for {

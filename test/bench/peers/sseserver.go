@@ -31,6 +31,7 @@ type sseServer struct {
 	durableShards int
 	kafkaAddr     string
 	compaction    bool // whether the Durable stream is compacted
+	compression   bool // whether the stream has delivery compression
 }
 
 // start runs the Felix binary at the path felix, or centrifuge if that path is empty. The caller must call stop even
@@ -80,6 +81,9 @@ func (s *sseServer) startFelix(ctx context.Context, felix string) error {
 	}
 	if s.compaction {
 		spec += `,"compaction":{"enabled":true}`
+	}
+	if s.compression {
+		spec += `,"compression":"zstd"`
 	}
 	if err := s.run(ctx, felix, append(args, flags...)...); err != nil {
 		return err

@@ -34,3 +34,11 @@ func (r *Registry) Grown(yield func(*stream.Stream) bool) {
 		}
 	}
 }
+
+// CompressesDeliveries reports whether any stream has delivery compression.
+func (r *Registry) CompressesDeliveries() bool {
+	for range r.compressed.Range {
+		return true
+	}
+	return false
+}

@@ -96,6 +96,11 @@ func (r *Registry) publish(previous, next *Stream) {
 	if len(next.Entry.ShardHistory) > 0 {
 		r.grown.Store(name, next)
 	}
+	if next.Entry.Spec.Compression == catalog.CompressionZstd {
+		r.compressed.Store(name, nil)
+	} else {
+		r.compressed.Delete(name)
+	}
 	r.byName.Store(name, next)
 	if previous == nil {
 		r.names.add(name)
@@ -113,6 +118,7 @@ func (r *Registry) remove(s *Stream) {
 	e := s.Entry
 	r.caches.Delete(e.Spec.Name)
 	r.grown.Delete(e.Spec.Name)
+	r.compressed.Delete(e.Spec.Name)
 	r.byName.Delete(e.Spec.Name)
 	r.names.remove(e.Spec.Name)
 	r.cfg.Changes.Note(stream.Name(e.Spec.Name))

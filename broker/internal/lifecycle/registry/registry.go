@@ -77,6 +77,7 @@ type Registry struct {
 	byName        sync.Map // catalog.Name to *Stream
 	caches        sync.Map // the subset of byName that contains caches
 	grown         sync.Map // the subset of byName to which shards were added
+	compressed    sync.Map // the names in byName whose deliveries are compressed
 	byIncarnation sync.Map // incarnation to *Stream; filled only in a cluster
 	names         nameIndex
 	visits        atomic.Uint64

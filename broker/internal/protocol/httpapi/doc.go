@@ -12,6 +12,7 @@
 //   - Events are written whole, one at a time, so every id describes exactly the records before it.
 //   - With latest_per_key, no event id passes missed changes until a "reset" event has been written.
 //   - An EventSource never receives an error status for a retryable error, because it would stop reconnecting.
+//   - A compressed write has only that write in its window, and a response has no compressor. See package eventzip.
 //   - URLs and headers are not logged, because they contain tokens.
 //
 // # Concurrency

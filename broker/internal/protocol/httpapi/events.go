@@ -160,19 +160,30 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 		t.events.Store(&f.out)
 	}
 	setEventHeaders(w)
+	if c := f.newCompression(h.blocks, subs); c != nil && negotiateGzip(w.Header(), r.Header) {
+		f.out.compression = c
+	}
 	keepAlive := min(h.keepAlive, maxKeepAlive)
 	conn := hijack(w, r, h.writeTimeout)
 	if admitted, ok := r.Context().Value(connKey{}).(*admittedConn); ok && sel.latestPerKey {
 		admitted.LimitUnsent(roundUnsentBytes)
 	}
 	if conn != nil {
-		f.start(conn, responseHead(w.Header()), subs, keepAlive)
+		f.startResponse(conn, responseHead(w.Header()), subs, keepAlive)
 		go f.wait() // Service.Close waits for this goroutine, because it closes req
 		return nil
 	}
-	f.start(&responseSink{w: w, control: control, timeout: h.writeTimeout}, nil, subs, keepAlive)
+	f.startResponse(&responseSink{w: w, control: control, timeout: h.writeTimeout}, nil, subs, keepAlive)
 	f.wait()
 	return nil
+}
+
+// startResponse starts an HTTP response in the negotiated encoding. head precedes the body.
+func (f *follower) startResponse(to sink, head []byte, subs []*subscription, keepAlive time.Duration) {
+	if c := f.out.compression; c != nil {
+		to, head = newGzipSink(to, head, c, f.svc.Memory), nil
+	}
+	f.start(to, head, subs, keepAlive)
 }
 
 func setEventHeaders(w http.ResponseWriter) {

@@ -25,6 +25,8 @@ type eventWriter struct {
 	tag       string
 	wrote     bool // whether bytes were written since the last keep-alive check
 	keepAlive *time.Timer
+
+	compression *compression // nil unless the response is compressed; set before the first write
 }
 
 const keepAliveComment = ": keep-alive\n\n"

@@ -308,6 +308,7 @@ func (f *follower) deletedError() error {
 }
 
 func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
+	f.out.followSetting(i, sub.Shard())
 	if sub.watch.HasSnapshot() {
 		f.startSnapshot(i, sub)
 		return

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"felix.dev/felix/broker/internal/base/eventzip"
 	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/wire"
 )
@@ -25,6 +26,7 @@ type handler struct {
 	keepAlive    time.Duration // time between keep-alive comments on an idle event stream
 	writeTimeout time.Duration // time limit of one write to a subscriber
 	pacer        RedialPacer
+	blocks       *eventzip.Cache // the compressed events that responses share
 }
 
 // operation is one method of a path in docs/reference/http-api.openapi.yaml.
@@ -63,7 +65,7 @@ var routes = map[string]map[string]operation{
 // NewHandler returns the API's routes, without CORS. The routes set their own deadlines. An idle event stream receives
 // a comment at the keepAlive interval, or every 10 s if that is shorter.
 func NewHandler(svc *service.Service, keepAlive time.Duration, pacer RedialPacer) http.Handler {
-	h, mux := &handler{svc, keepAlive, svc.Egress.SlowConsumerTimeout(), pacer}, http.NewServeMux()
+	h, mux := &handler{svc, keepAlive, svc.Egress.SlowConsumerTimeout(), pacer, eventzip.NewCache(svc.Memory)}, http.NewServeMux()
 	for path, methods := range routes {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			if err := h.dispatch(w, r, methods); err != nil {

@@ -49,6 +49,7 @@ type socket struct {
 	cancel   context.CancelFunc
 	opened   chan struct{} // closed after the handshake; out is nil if that failed
 	out      *wsapi.Writer
+	deflates bool // whether the handshake negotiated permessage-deflate
 
 	principal atomic.Pointer[auth.Principal] // from the newest token; nil until authenticated
 	closing   atomic.Bool
@@ -220,7 +221,7 @@ func (s *socket) serveMessage() error {
 	if authenticated {
 		limit = wsapi.MaxMessage
 	}
-	m, err := wsapi.ReadMessage(s.in, limit, s)
+	m, err := wsapi.ReadMessage(s.in, limit, s.deflates, s)
 	if err != nil || m.Control {
 		return err
 	}

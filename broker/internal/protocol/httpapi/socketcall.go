@@ -241,7 +241,14 @@ func (c *socketCall) follow(f *follower, subs []*subscription) {
 	c.subscribed, c.rounds = true, f.latestPerKey
 	context.AfterFunc(c.ctx, f.out.abort)
 	c.land()
-	f.start(c, nil, subs, 0) // the connection has pings instead of keep-alive comments
+	var to sink = c
+	if s.deflates {
+		f.out.compression = f.newCompression(s.blocks, subs)
+	}
+	if f.out.compression != nil {
+		to = deflatingCall{c, f.out.compression}
+	}
+	f.start(to, nil, subs, 0) // the connection has pings instead of keep-alive comments
 	c.events.Store(&f.out)
 	s.tasks.Add(1)
 	context.AfterFunc(f.out.ctx, func() {

@@ -41,7 +41,13 @@ func (h *handler) upgrade(w http.ResponseWriter, r *http.Request, api http.Handl
 		s.cancel()
 		return err
 	}
-	top, buffered, _, err := upgrader.Upgrade(r, w)
+	handshake := upgrader
+	// A browser then compresses all its own messages, so a broker without compressed streams declines.
+	s.deflates = h.svc.MayCompressDeliveries() && wsapi.OffersDeflate(r.Header)
+	if s.deflates {
+		handshake.Header = http.Header{wsapi.ExtensionsHeader: {wsapi.DeflateResponse}}
+	}
+	top, buffered, _, err := handshake.Upgrade(r, w)
 	if err != nil || buffered.Reader.Buffered() > 0 { // a client must wait for the response before it sends frames
 		_ = admitted.Close() // Upgrade has responded
 		s.cancel()

@@ -15,7 +15,7 @@ const freeBytes = 4 << 10
 type Message struct {
 	// Bytes is the whole message, or only its beginning if Truncated is set.
 	Bytes []byte
-	// Size is the length of the whole message.
+	// Size is the length of the whole message. For a compressed message that is truncated, it is only a lower limit.
 	Size int64
 	// Truncated is set if the message exceeded the limit or memory was refused.
 	Truncated bool
@@ -34,14 +34,21 @@ type FrameHandler interface {
 }
 
 // ReadMessage reads the next text or binary message, and retains at most limit bytes of it. It returns io.EOF after a
-// close frame. Memory grows with the bytes that arrive, not with the lengths that frames announce.
-func ReadMessage(r io.Reader, limit int, on FrameHandler) (m Message, err error) {
+// close frame. Memory grows with the bytes that arrive, not with the lengths that frames announce. If deflates is set,
+// the message may be compressed, and the limit applies to its expanded size.
+func ReadMessage(r io.Reader, limit int, deflates bool, on FrameHandler) (m Message, err error) {
+	compressed, frameLimit := false, limit
 	for state := ws.StateServerSide; ; {
 		h, err := ws.ReadHeader(r)
 		if errors.Is(err, ws.ErrHeaderLengthMSB) || errors.Is(err, ws.ErrHeaderLengthUnexpected) {
 			return m, malformed("%v", err)
 		} else if err != nil {
 			return m, err
+		}
+		beginsMessage := h.OpCode == ws.OpText || h.OpCode == ws.OpBinary
+		if deflates && beginsMessage && h.Rsv == compressedBit {
+			compressed, frameLimit = true, compressedLimit(limit)
+			h.Rsv = 0
 		}
 		if err := ws.CheckHeader(h, state); err != nil {
 			return m, malformed("%v", err)
@@ -56,8 +63,14 @@ func ReadMessage(r io.Reader, limit int, on FrameHandler) (m Message, err error)
 			}
 			continue
 		}
-		if err := m.readFrame(r, h, limit, on); err != nil || h.Fin {
+		if err := m.readFrame(r, h, frameLimit, on); err != nil {
 			return m, err
+		}
+		switch {
+		case h.Fin && compressed:
+			return expand(m, limit, on)
+		case h.Fin:
+			return m, nil
 		}
 		state = state.Set(ws.StateFragmented)
 	}

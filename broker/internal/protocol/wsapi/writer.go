@@ -101,6 +101,10 @@ func (w *Writer) WhenWritable(ctx context.Context, send func() error) error {
 }
 
 func (w *Writer) push(op ws.OpCode, prefix, body []byte) error {
+	return w.pushFrame(op, 0, prefix, body)
+}
+
+func (w *Writer) pushFrame(op ws.OpCode, rsv byte, prefix, body []byte) error {
 	size := len(prefix) + len(body)
 	buf := bufpool.Take(ws.MaxHeaderSize + size)
 	defer buf.Give()
@@ -110,7 +114,7 @@ func (w *Writer) push(op ws.OpCode, prefix, body []byte) error {
 		return net.ErrClosed
 	}
 	w.closed, w.frame = op == ws.OpClose, buf.B[:0]
-	err := ws.WriteHeaderBuffer(&w.frame, ws.Header{Fin: true, OpCode: op, Length: int64(size)}, w.scratch[:])
+	err := ws.WriteHeaderBuffer(&w.frame, ws.Header{Fin: true, Rsv: rsv, OpCode: op, Length: int64(size)}, w.scratch[:])
 	if err == nil {
 		err = w.raw.Push(w.conn, append(append(w.frame, prefix...), body...))
 	}

@@ -48,10 +48,10 @@ func TestReadMessageJoinsFragmentsWithinItsLimits(t *testing.T) {
 		}
 		limit, on := rapid.IntRange(1, 16*freeBytes).Draw(t, "limit"), &recorder{budget: rapid.IntRange(0, 32*freeBytes).Draw(t, "budget")}
 		r := bytes.NewReader(in)
-		if m, err := ReadMessage(r, limit, on); err != nil || !m.Control {
+		if m, err := ReadMessage(r, limit, false, on); err != nil || !m.Control {
 			t.Fatalf("the first ping returned %+v, %v", m, err)
 		}
-		m, err := ReadMessage(r, limit, on)
+		m, err := ReadMessage(r, limit, false, on)
 		switch {
 		case err != nil || m.Control || r.Len() != 0 || m.Size != int64(len(whole)) || strings.Join(on.pings, "") != strings.Repeat("hi", len(sizes)):
 			t.Fatalf("size %d, %d unread bytes, pings %q, %v", m.Size, r.Len(), on.pings, err)
@@ -66,11 +66,12 @@ func TestReadMessageJoinsFragmentsWithinItsLimits(t *testing.T) {
 func FuzzReadMessage(f *testing.F) {
 	f.Add(masked(ws.OpText, true, []byte(`{"id":1,"op":"ping"}`)))
 	f.Add(append(masked(ws.OpBinary, false, []byte("a")), masked(ws.OpClose, true, nil)...))
+	f.Add(compressedFrames(deflated(bytes.Repeat([]byte("a"), 101)), 3))
 	f.Add([]byte("\x82\xff\x7f\xff\xff\xff\xff\xff\xff\xffmask"))
 	f.Add([]byte("\x82\xff\xff\xff\xff\xff\xff\xff\xff\xffmask"))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		const limit = 100
-		m, err := ReadMessage(bytes.NewReader(in), limit, &recorder{})
+		m, err := ReadMessage(bytes.NewReader(in), limit, true, &recorder{})
 		if len(m.Bytes) > limit || err != nil && !errors.Is(err, ErrMalformed) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Fatalf("%d bytes, %v", len(m.Bytes), err)
 		}
