@@ -69,7 +69,7 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 		}
 		piece, page := f.readSizes()
 		if f.writesSmall() {
-			piece = min(piece, roundWriteBytes)
+			piece = min(piece, f.smallWriteBytes())
 		}
 		p, status := f.sub.Next(piece, max(page, f.reservedBytes()))
 		if f.partial != nil && status != stream.Large && (status != stream.Ready || !f.partial.continuedBy(&p)) {

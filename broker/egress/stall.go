@@ -44,7 +44,7 @@ func (f *feeder) stepSize() int {
 		size = memory.SmallWriteBytes
 	}
 	if f.writesSmall() {
-		return min(size, roundWriteBytes)
+		return min(size, f.smallWriteBytes())
 	}
 	return size
 }

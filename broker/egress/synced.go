@@ -22,3 +22,12 @@ func (f *feeder) reportSynced() {
 func (f *feeder) writesSmall() bool {
 	return f.sub.LatestPerKey() && (f.syncer != nil || f.sub.Synced())
 }
+
+// smallWriteBytes returns the limit that applies while writesSmall is true. Aligned pieces vary in size, and have about
+// roundWriteBytes on average.
+func (f *feeder) smallWriteBytes() int {
+	if f.sub.AlignsPieces() {
+		return 2 * roundWriteBytes
+	}
+	return roundWriteBytes
+}

@@ -1,6 +1,10 @@
 package stream
 
 import (
+	"encoding/binary"
+
+	"github.com/cespare/xxhash/v2"
+
 	"felix.dev/felix/broker/bufpool"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport/framezip"
@@ -40,4 +44,26 @@ func (s *Subscription) syncCompression() bool {
 		s.encodings = s.shard.shapes.acquire(compressedShape{s.opts.EffectiveShape()})
 	}
 	return want
+}
+
+// An aligned piece has at least minAlignedBytes, and on average alignedSpacing more.
+const minAlignedBytes, alignedSpacing = 4 << 10, 4 << 10
+
+// AlignsPieces reports whether the subscription is loading current values in pieces that endsAlignedPiece delimits.
+func (s *Subscription) AlignsPieces() bool {
+	return s.opts.CompressedWrites && s.rounds != nil && !s.Synced() && s.shard.compress.Load()
+}
+
+// endsAlignedPiece reports whether a piece of pieceBytes ends with the record at offset, whose encoding has recordBytes.
+//
+// Subscribers share a compressed piece only if it is identical. An update removes a record from the middle of the next
+// subscriber's load, which would shift every later piece of a fixed size. Here a hash of the offset selects the last
+// record instead, so the pieces after a removed record are the same as before.
+func endsAlignedPiece(pieceBytes int, offset uint64, recordBytes int) bool {
+	if pieceBytes < minAlignedBytes {
+		return false
+	}
+	var b [8]byte
+	binary.LittleEndian.PutUint64(b[:], offset)
+	return xxhash.Sum64(b[:])%alignedSpacing < uint64(recordBytes)
 }

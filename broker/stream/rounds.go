@@ -223,9 +223,16 @@ func (s *Subscription) pieceFromVersion(maxBytes int, mayScan bool) (_ Piece, _ 
 	s.setCursor(cursor{})
 	s.releasePage()
 	p, complete := s.beginFilteredPiece(), true
+	aligns, aligned := s.AlignsPieces(), false
 	tree.Ascend(p.Next, func(_ uint64, e *entry) bool {
+		if aligned {
+			complete = false
+			return false
+		}
+		before := len(p.Bytes)
 		run, after := e.run(), s.keys.pending.at.plus(1, wire.OffsetFrameOverhead+len(e.buf))
 		complete = s.admitRun(&p, wire.OffsetFrameOverhead+len(e.buf), after, maxBytes) && s.appendRun(&p, &run, &e.encoded, e.maxEncoding(), after)
+		aligned = aligns && endsAlignedPiece(len(p.Bytes), e.offset, len(p.Bytes)-before)
 		return complete
 	})
 	if complete && !s.appendRoundEnd(&p, max(r.pinned.end, p.Next)) || !complete && p.Records == 0 || s.end.Reason != 0 {

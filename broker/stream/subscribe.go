@@ -30,6 +30,8 @@ type SubscribeOptions struct {
 	Interval time.Duration
 	// Compressed is set if the client reads compressed event frames.
 	Compressed bool
+	// CompressedWrites is set if the caller compresses whole pieces while the shard has Config.Compress.
+	CompressedWrites bool
 	// Deleted is set if the client supports the stream_deleted notice.
 	Deleted bool
 	// Seals is set if the client requested shard_sealed notices.

@@ -146,6 +146,10 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	if t, ok := req.conn.Transport.(*requestTransport); !ok || t.IsPage() {
 		f.resumption = resumptionOf(r, req.call)
 	}
+	f.canInflate = acceptsGzip(r.Header)
+	if req.call != nil {
+		f.canInflate = req.call.socket.deflates
+	}
 	subs, err := f.subscribeAll()
 	if err != nil {
 		abort()
@@ -160,9 +164,7 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 		t.events.Store(&f.out)
 	}
 	setEventHeaders(w)
-	if c := f.newCompression(h.blocks, subs); c != nil && negotiateGzip(w.Header(), r.Header) {
-		f.out.compression = c
-	}
+	f.negotiateGzip(w.Header(), h.blocks, subs)
 	keepAlive := min(h.keepAlive, maxKeepAlive)
 	conn := hijack(w, r, h.writeTimeout)
 	if admitted, ok := r.Context().Value(connKey{}).(*admittedConn); ok && sel.latestPerKey {

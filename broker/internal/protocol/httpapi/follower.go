@@ -41,6 +41,7 @@ type follower struct {
 	identity    string              // Identity.Incarnation when the response began
 	recreated   bool                // whether the requested position is in an earlier stream with the same name, or resets is set
 	resets      bool                // whether a response with latestPerKey cannot continue at the requested position
+	canInflate  bool                // whether the client accepts compressed events
 	looksUp     bool                // whether the follower only locates a key's value, and never starts
 	restored    bool                // whether the stream was restored from a backup
 	holdsLog    bool                // whether this broker's log is the only one, so that no event id can be ahead of it
@@ -147,6 +148,7 @@ func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, 
 		sub.Subscription, sub.watch, err = f.request.WatchSource(src, shard, from, shape, shape.encodePage)
 	} else {
 		o := stream.SubscribeOptions{Start: from, Shape: textShape{f.tag}, Seals: f.plan != nil, Interval: f.interval}
+		o.CompressedWrites = f.canInflate
 		o.LatestPerKey = f.latestPerKey || f.looksUp // a value must follow every acknowledged write
 		if f.latestPerKey {
 			o.Shape = roundShape{shard, f.tag, f.asJSON, f.newest != nil}

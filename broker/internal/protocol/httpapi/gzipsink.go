@@ -37,14 +37,17 @@ func acceptsGzip(header http.Header) bool {
 	return false
 }
 
-// negotiateGzip sets the headers of an event stream whose stream has compression, and reports whether to use gzip.
-func negotiateGzip(response, request http.Header) bool {
-	response.Add("Vary", "Accept-Encoding")
-	if !acceptsGzip(request) {
-		return false
+// negotiateGzip selects the encoding of an HTTP response with the given subscriptions, and reports it in header.
+func (f *follower) negotiateGzip(header http.Header, cache *eventzip.Cache, subs []*subscription) {
+	c := f.newCompression(cache, subs)
+	if c == nil {
+		return
 	}
-	response.Set("Content-Encoding", "gzip")
-	return true
+	header.Add("Vary", "Accept-Encoding")
+	if f.canInflate {
+		header.Set("Content-Encoding", "gzip")
+		f.out.compression = c
+	}
 }
 
 // gzipSink sends an event stream as one gzip member. Its only state is the checksum, because the blocks of each write

@@ -242,7 +242,7 @@ func (c *socketCall) follow(f *follower, subs []*subscription) {
 	context.AfterFunc(c.ctx, f.out.abort)
 	c.land()
 	var to sink = c
-	if s.deflates {
+	if f.canInflate {
 		f.out.compression = f.newCompression(s.blocks, subs)
 	}
 	if f.out.compression != nil {
