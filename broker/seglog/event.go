@@ -24,8 +24,8 @@ const (
 	largeRecordBytes, maxLargeDecodes = 1 << 20, 2
 	// eventsPerBookmark limits the events that EventAt decodes in order to reach one.
 	eventsPerBookmark = 16
-	// Estimates of the memory of an indexEntry, a decodedRun and a bookmark.
-	spanEntryBytes, decodedRunBytes, bookmarkBytes = 16, 96, 256
+	// Estimates of the memory of an indexEntry, a decodedRun, a bookmark and a payload's end.
+	spanEntryBytes, decodedRunBytes, bookmarkBytes, payloadEndBytes = 16, 120, 232, 4
 )
 
 var largeDecodes atomic.Int32
@@ -54,21 +54,37 @@ func (l *Log) EventAt(offset uint64) (e Event, ok bool) {
 		return Event{}, false
 	}
 	defer l.releaseSegment(s)
-	start, end, ok := l.locateRecord(s, f, offset)
-	if !ok {
+	batch := l.batchWith(s, f, offset)
+	if batch == nil {
 		return Event{}, false
 	}
-	key := readcache.Key{Owner: s, Part: start.pos}
-	batch := readcache.Get[*decodedBatch](l.cfg.ReadCache, key)
-	if batch == nil {
-		if batch = l.decodeRecord(s, f, start, int(end-start.pos)); batch == nil {
-			return Event{}, false
-		}
-		if batch.bytes > smallRecordBytes {
-			l.cfg.ReadCache.Put(key, batch, batch.bytes)
-		}
-	}
 	return batch.eventAt(offset), true
+}
+
+// batchWith returns the decoded record that contains offset, or nil if that is unreadable or too large.
+func (l *Log) batchWith(s *segment, f vfs.File, offset uint64) *decodedBatch {
+	indexed, err := l.lookup(s, f, offset)
+	if err != nil {
+		return nil
+	}
+	// A record of IndexEvery bytes or more is the last one of its span, and often the only one. It then needs no span.
+	batch := readcache.Get[*decodedBatch](l.cfg.ReadCache, readcache.Key{Owner: s, Part: indexed.pos})
+	if batch != nil && offset < batch.next {
+		return batch
+	}
+	start, end, ok := l.locateRecord(s, f, indexed, offset)
+	if !ok {
+		return nil
+	}
+	key := readcache.Key{Owner: s, Part: start.pos}
+	if batch = readcache.Get[*decodedBatch](l.cfg.ReadCache, key); batch != nil {
+		return batch
+	}
+	batch = l.decodeRecord(s, f, start, int(end-start.pos))
+	if batch != nil && batch.bytes > smallRecordBytes {
+		l.cfg.ReadCache.Put(key, batch, batch.bytes)
+	}
+	return batch
 }
 
 // segmentWith returns the segment that contains an offset below Next, or nil if it was removed.
@@ -83,12 +99,9 @@ func (l *Log) segmentWith(offset uint64) *segment {
 // span has the locations of consecutive records, followed by the end of the last one. It is immutable.
 type span []indexEntry
 
-// locateRecord returns the location of the record that contains offset, and the position after it.
-func (l *Log) locateRecord(s *segment, f vfs.File, offset uint64) (start indexEntry, end int64, ok bool) {
-	first, err := l.lookup(s, f, offset)
-	if err != nil {
-		return start, 0, false
-	}
+// locateRecord returns the location of the record that contains offset, and the position after it. first is the last entry
+// of the sparse index that is not above offset.
+func (l *Log) locateRecord(s *segment, f vfs.File, first indexEntry, offset uint64) (start indexEntry, end int64, ok bool) {
 	key := readcache.Key{Owner: s, Part: -first.pos} // batches have the positive parts
 	records := readcache.Get[span](l.cfg.ReadCache, key)
 	if records == nil {
@@ -128,21 +141,20 @@ func (l *Log) extendSpan(s *segment, f vfs.File, records span) span {
 // decodedBatch has the events with metadata of one record. It is immutable.
 type decodedBatch struct {
 	runs   []decodedRun
+	next   uint64 // the offset after the record
 	micros int64
 	bytes  int
 }
 
 // decodedRun is a frame's events. A sparse record has several.
 type decodedRun struct {
-	base      uint64
-	records   wire.Records
-	bookmarks []bookmark // after each eventsPerBookmark events
-}
-
-// bookmark is the state of a reader in a run.
-type bookmark struct {
-	attributes wire.AttributeReader
-	payloads   []byte
+	base    uint64
+	records wire.Records
+	// payloadEnds has the position after each payload in records.Bytes. Without it, reaching a payload would take one
+	// read from main memory for each earlier one.
+	payloadEnds []uint32
+	// bookmarks has the state of a reader before every eventsPerBookmark events.
+	bookmarks []wire.AttributeReader
 }
 
 // decodeRecord reads the record at start. It returns nil if that is unreadable or too large.
@@ -178,7 +190,7 @@ func (l *Log) decodeRecord(s *segment, f vfs.File, start indexEntry, size int) *
 	if crc32.Checksum(r.Frame, castagnoli) != h.bodyCRC || !mayAllocate(size) {
 		return nil
 	}
-	batch := &decodedBatch{micros: h.time}
+	batch := &decodedBatch{next: h.next(), micros: h.time}
 	if !r.HasMetadata() {
 		return batch
 	}
@@ -210,28 +222,24 @@ func (b *decodedBatch) add(r *Record) error {
 	if err != nil {
 		return err
 	}
-	run := decodedRun{base: r.Base, records: records, bookmarks: make([]bookmark, (records.Count-1)/eventsPerBookmark)}
-	at := run.start()
-	for i := range run.bookmarks {
-		at.advance(eventsPerBookmark)
-		run.bookmarks[i] = at
+	run := decodedRun{
+		base:        r.Base,
+		records:     records,
+		payloadEnds: make([]uint32, 0, records.Count),
+		bookmarks:   make([]wire.AttributeReader, 0, (records.Count+eventsPerBookmark-1)/eventsPerBookmark),
+	}
+	attributes, end := records.Meta.Reader(0), 0
+	for i, payload := range records.All() {
+		if i%eventsPerBookmark == 0 {
+			run.bookmarks = append(run.bookmarks, attributes)
+		}
+		attributes.Next()
+		end += payloadPrefixLen + len(payload)
+		run.payloadEnds = append(run.payloadEnds, uint32(end))
 	}
 	b.runs = append(b.runs, run)
-	b.bytes += decodedRunBytes + len(run.bookmarks)*bookmarkBytes
+	b.bytes += decodedRunBytes + len(run.bookmarks)*bookmarkBytes + len(run.payloadEnds)*payloadEndBytes
 	return nil
-}
-
-func (r *decodedRun) start() bookmark { return bookmark{r.records.Meta.Reader(0), r.records.Bytes} }
-
-// advance passes n events, and returns the last of them.
-func (m *bookmark) advance(n uint32) (e Event) {
-	passed := 0
-	for _, payload := range (wire.Records{Count: n, Bytes: m.payloads}).All() {
-		e.Payload, e.Attributes = payload, m.attributes.Next()
-		passed += len(payload)
-	}
-	m.payloads = m.payloads[passed+int(n)*payloadPrefixLen:]
-	return e
 }
 
 // payloadPrefixLen is the size of the length that precedes each payload of wire.Records.
@@ -243,11 +251,19 @@ func (b *decodedBatch) eventAt(offset uint64) Event {
 		return Event{}
 	}
 	run := &b.runs[i]
-	index, at := uint32(offset-run.base), run.start()
-	if index >= eventsPerBookmark {
-		at = run.bookmarks[index/eventsPerBookmark-1]
+	index := offset - run.base
+	e := Event{Payload: run.payload(index), BatchMicros: b.micros}
+	attributes := run.bookmarks[index/eventsPerBookmark]
+	for range index%eventsPerBookmark + 1 {
+		e.Attributes = attributes.Next()
 	}
-	e := at.advance(index%eventsPerBookmark + 1)
-	e.BatchMicros = b.micros
 	return e
+}
+
+func (r *decodedRun) payload(index uint64) []byte {
+	start, end := 0, int(r.payloadEnds[index])
+	if index > 0 {
+		start = int(r.payloadEnds[index-1])
+	}
+	return r.records.Bytes[start+payloadPrefixLen : end : end]
 }
