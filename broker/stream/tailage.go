@@ -1,6 +1,9 @@
 package stream
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // arrival records the second in which a range of records entered the ring. The range ends at the next arrival's offset.
 type arrival struct {
@@ -29,6 +32,23 @@ func (t *tail) firstArrivalAfter(cutoff time.Time) (offset uint64, later time.Du
 		}
 	}
 	return 0, 0, false
+}
+
+// ArrivedSince reports whether the record at offset entered the ring of a fed shard in the second of since, or later.
+func (s *Shard) ArrivedSince(offset uint64, since time.Time) bool {
+	s.tail.mu.RLock()
+	defer s.tail.mu.RUnlock()
+	for _, c := range slices.Backward(s.tail.chunks) {
+		for _, a := range slices.Backward(c.arrivals) {
+			if a.second < since.Unix() {
+				return false
+			}
+			if a.offset <= offset {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // setTailMaxAge sets the age at which records leave the ring of a memory shard or fed shard. It is enforced until Close.

@@ -129,3 +129,25 @@ func testFetchFromZero(t *testing.T, f *kafkaFixture) {
 		wantCode(t, c.fetch("t", 0).ErrorCode, kerr.OffsetOutOfRange)
 	}
 }
+
+func TestRelayDoesNotServeTrimmedRecordsToAPausedConsumer(t *testing.T) {
+	simulateKafka(t, 1, func(t *testing.T, f *kafkaFixture) {
+		f.createStream("trimmed", 1)
+		f.createStream("kept", 1)
+		f.AddRelay("relay", f.Nodes(), withKafka).Start()
+		producer, consumer := f.login("n1", f.Token), f.login("relay", f.Token)
+		for _, topic := range []string{"trimmed", "kept"} {
+			producer.produce(topic, one("first"), nil)
+			equal(t, topic+": records before the pause", valuesOf(t, consumer.fetch(topic, 0)), "first")
+			producer.produce(topic, one("second"), nil)
+		}
+		call[*kmsg.DeleteRecordsResponse](producer, &kmsg.DeleteRecordsRequest{Version: 2, Topics: []kmsg.DeleteRecordsRequestTopic{
+			{Topic: "trimmed", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: -1}}},
+		}})
+		time.Sleep(2 * time.Second)
+		wantCode(t, consumer.fetch("trimmed", 1).ErrorCode, kerr.OffsetOutOfRange)
+
+		f.Net.CutOneWay("relay", "n1")
+		equal(t, "cached records during an outage", valuesOf(t, consumer.fetch("kept", 1)), "second")
+	})
+}

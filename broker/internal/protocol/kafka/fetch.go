@@ -78,6 +78,8 @@ type fetch struct {
 	overhead        int  // upper limit of the response's size without its batches
 	full            bool // whether a batch did not fit, so that reading further partitions would be wasted
 
+	confirmTime time.Duration // spent in confirmRetained
+
 	// The current turn has count partitions from index first on, wrapping around. Below the limits on readers, it has all.
 	first, count int
 }
@@ -290,6 +292,15 @@ func (f *fetch) collectPartition(ctx context.Context, p *fetchedPartition) (err 
 		room := min(p.maxBytes-p.bytes, f.maxBytes-f.bytes)
 		if p.full = f.full || f.bytes > 0 && (room <= 0 || f.isNearlyAllowed(r, p.next)); p.full {
 			return nil
+		}
+		if f.needsConfirmation(p) {
+			if f.confirmTime >= maxConfirmTime {
+				p.full = true
+				return nil
+			}
+			if err := f.confirmRetained(ctx, p); err != nil {
+				return err
+			}
 		}
 		batches, err := f.c.readBatches(ctx, r, p.next, bounds, room, f.codecs)
 		if len(batches) == 0 {

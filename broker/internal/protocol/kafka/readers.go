@@ -88,6 +88,8 @@ type partitionReaders struct {
 	fetches int
 	sweptAt time.Time
 	woken   wakeQueue
+
+	confirmAfter time.Time // the end of a confirmPause
 }
 
 func (rs *partitionReaders) beginFetch() {
@@ -206,7 +208,7 @@ func (c *conn) openPartition(ctx context.Context, topic string, partition int32,
 		if !readable {
 			return nil, errOutOfRange
 		}
-		r.next = from
+		r.next, r.confirmedAt = from, time.Now()
 	} else if mayLag {
 		leader = r.leader
 	}

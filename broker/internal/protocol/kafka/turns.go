@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"time"
 	"weak"
 
 	"felix.dev/felix/broker/stream"
@@ -10,12 +11,13 @@ import (
 const maxParked = 16384
 
 // fedPosition is the state of a read from a fed shard. next continues a read whose start the leader confirmed, and leader
-// has the bounds that it reported.
+// has the bounds that it reported at confirmedAt.
 type fedPosition struct {
-	fed    weak.Pointer[stream.Shard]
-	next   uint64
-	leader stream.Bounds
-	detour detour
+	fed         weak.Pointer[stream.Shard]
+	next        uint64
+	leader      stream.Bounds
+	confirmedAt time.Time
+	detour      detour
 }
 
 // endTurn closes all readers. It parks their positions on fed shards, so that the next turn need not ask the leaders again.
