@@ -1,12 +1,34 @@
 package broker
 
 import (
+	"bytes"
 	"fmt"
+	"maps"
 	"net"
+	"os"
+	"slices"
 
 	"felix.dev/felix/internal/rules/oidcrule"
 	"felix.dev/felix/internal/transport/network"
 )
+
+// tokenWarnings describes the token files with which the relay cannot authenticate yet. They are no error, because the
+// relay reads them again for each connection.
+func (u *Upstream) tokenWarnings() (warnings []string) {
+	for _, path := range append(slices.Sorted(maps.Values(u.Tokens)), u.TokenFile) {
+		if path == "" {
+			continue
+		}
+		token, err := os.ReadFile(path)
+		if err == nil && len(bytes.TrimSpace(token)) == 0 {
+			err = fmt.Errorf("%s is empty", path)
+		}
+		if err != nil {
+			warnings = append(warnings, fmt.Sprintf("the relay cannot connect to its upstream until its token file has a token: %v", err))
+		}
+	}
+	return warnings
+}
 
 // securityWarnings describes the valid settings that expose tokens or records. The defaults must have been applied.
 func (c *Config) securityWarnings() (warnings []string) {

@@ -40,6 +40,9 @@ type relayMode struct {
 func (r *relayMode) open(ctx context.Context) (err error) {
 	b, cfg := r.b, r.b.cfg.Relay
 	r.id = b.cfg.NodeID + "." + rand.Text()[:8]
+	for _, warning := range cfg.Upstream.tokenWarnings() {
+		b.log.Warn(warning)
+	}
 	shard := b.cfg.shardConfig()
 	shard.Clock, shard.Memory = b.clock, b.memory
 	shard.Changes = b.env.Changes

@@ -145,7 +145,10 @@ func (c *Call) routeOnce(ctx context.Context) (wire.Message, error) {
 		return c.handler.Serve(ctx, c, c.request)
 	case c.Leader.Lost || c.Leader.Addr == "":
 		c.session.conn.NoteUse(c.Leader)
-		return nil, NoLeaderError(c.Leader)
+		if c.Stream == coordinatorRoute {
+			return nil, NoLeaderError(c.Leader)
+		}
+		return nil, unservedShardError(c.Stream.Name, c.Index, c.Leader)
 	case c.Redirect || c.svc.Forward == nil || c.session.conn.IsPeer(): // never forward a peer's request again, which could loop
 		return nil, ErrRedirect
 	}
@@ -174,8 +177,21 @@ func (c *Call) forward(ctx context.Context) (wire.Message, error) {
 	if c.hops > maxRelayHops {
 		return nil, relayLoopError()
 	}
-	return c.svc.Forward(ctx, c.request, &wire.Origin{
+	response, err := c.svc.Forward(ctx, c.request, &wire.Origin{
 		Subject: c.subject, Connection: c.connOrder, Hops: c.hops + 1,
 		Flags: c.Offer.Flags, Features: c.Offer.Features, FeaturesHi: c.Offer.FeaturesHi,
 	})
+	return response, c.nameUnreachableLeader(err)
+}
+
+// nameUnreachableLeader adds the shard and its broker to the error of a request that did not reach that broker.
+func (c *Call) nameUnreachableLeader(err error) error {
+	e, ok := errors.AsType[*stream.Error](err)
+	hasShardLeader := c.Leader != nil && c.Stream != coordinatorRoute // false on a relay
+	if !ok || e.Reason != wire.ReasonUpstreamUnavailable || !hasShardLeader {
+		return err
+	}
+	named := *e
+	named.Message = fmt.Sprintf("broker %s, which serves shard %d of %s, cannot be reached", c.Leader.NodeID, c.Index, c.Stream.Name)
+	return &named
 }

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"felix.dev/felix/broker/stream"
@@ -124,6 +125,15 @@ func NoLeaderError(leader *stream.Elsewhere) *stream.Error {
 		return stream.StateNotLoaded(nil)
 	}
 	return &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: reasonOf(leader), Message: "no broker serves the shard at the moment"}
+}
+
+// unservedShardError is like NoLeaderError, and names the shard for a caller that did not choose it.
+func unservedShardError(name stream.Name, shard uint32, leader *stream.Elsewhere) *stream.Error {
+	e := NoLeaderError(leader)
+	if e.Retry == wire.RetryNow {
+		e.Message = fmt.Sprintf("no broker serves shard %d of %s at the moment; 'felix cluster status' shows the brokers that are down", shard, name)
+	}
+	return e
 }
 
 // notServedError returns the error for a shard that is not served here, for clients that cannot be redirected.

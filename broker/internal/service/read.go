@@ -61,16 +61,21 @@ func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message,
 	}
 	page := &wire.StreamRecords{Records: make([]wire.StreamRecord, len(records)), NextOffset: next, RequestID: m.RequestID, Horizon: o.Horizon}
 	for i := range records {
-		r, out := &records[i], &page.Records[i]
-		*out = wire.StreamRecord{Offset: r.Offset, Payload: r.Payload, Publisher: string(r.Publisher), TimestampMicros: uint64(r.TimeMicros)}
-		if c.Offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) {
-			out.Keyed, out.Key, out.Headers = r.Keyed, r.Key, r.Headers
-		}
-		if c.Offer.FeaturesHi.Has(wire.FeatureHiRecordFields) {
-			out.RecordFields = r.Fields()
-		}
+		page.Records[i] = wireRecord(&records[i], c.Offer.FeaturesHi)
 	}
 	return page, nil
+}
+
+// wireRecord returns the parts of a record that a client with those features understands.
+func wireRecord(r *stream.Record, features wire.FeaturesHi) wire.StreamRecord {
+	out := wire.StreamRecord{Offset: r.Offset, Payload: r.Payload, Publisher: string(r.Publisher), TimestampMicros: uint64(r.TimeMicros)}
+	if features.Has(wire.FeatureHiRecordMetadata) {
+		out.Keyed, out.Key, out.Headers = r.Keyed, r.Key, r.Headers
+	}
+	if features.Has(wire.FeatureHiRecordFields) {
+		out.RecordFields = r.Fields()
+	}
+	return out
 }
 
 func offsetForTime(ctx context.Context, c *Call, m *wire.OffsetForTime) (wire.Message, error) {

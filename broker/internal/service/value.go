@@ -153,10 +153,11 @@ func (v *valueSearch) searchShard(ctx context.Context, c *Call, index uint32, ke
 		return v.lastOfKey(ctx, shard, index, key)
 	}
 	if leader.Lost || leader.Addr == "" || c.svc.Forward == nil {
-		return nil, NoLeaderError(leader)
+		return nil, unservedShardError(v.stream.Name, index, leader)
 	}
 	part := *c
-	part.hops, part.request = 0, &wire.ValueGet{StreamRef: v.stream.Name.Ref(), Key: key, Shard: &index, Incarnation: v.stream.GroupIncarnation}
+	part.Index, part.Leader, part.hops = index, leader, 0
+	part.request = &wire.ValueGet{StreamRef: v.stream.Name.Ref(), Key: key, Shard: &index, Incarnation: v.stream.GroupIncarnation}
 	response, err := part.forward(ctx)
 	if result, ok := response.(*wire.ValueResult); ok || err != nil {
 		return result, err
@@ -188,8 +189,5 @@ func valueResult(shard uint32, r *stream.Record, found bool) *wire.ValueResult {
 	if !found {
 		return &wire.ValueResult{Shard: shard}
 	}
-	return &wire.ValueResult{Shard: shard, Record: &wire.StreamRecord{
-		Offset: r.Offset, Payload: r.Payload, Publisher: string(r.Publisher), TimestampMicros: uint64(r.TimeMicros),
-		Keyed: true, Key: r.Key, Headers: r.Headers, RecordFields: r.Fields(),
-	}}
+	return &wire.ValueResult{Shard: shard, Record: new(wireRecord(r, wire.FeatureHiRecordMetadata|wire.FeatureHiRecordFields))}
 }

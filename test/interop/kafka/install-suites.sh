@@ -14,6 +14,7 @@ copy() { # NAME MODULE DIRECTORY
 }
 
 copy franz-go github.com/twmb/franz-go pkg/kgo
+echo 'module suite' >"$out/franz-go/go.mod" # hides the copy from ./...
 go test -vet=off -c -o "$out/franz-go/suite.test" github.com/twmb/franz-go/pkg/kgo
 
 cd / # outside Felix's module, whose go.sum must not change

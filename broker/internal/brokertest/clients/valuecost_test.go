@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 const interleavedUsers, keysPerUser = 400, 100
@@ -165,4 +167,21 @@ func TestRepeatedValueReadsNoticeEveryChange(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestValueReadNamesAShardWhoseOwnerIsDown(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := simcluster.Start(t, 3)
+		brokertest.CreateStream(t, c.Node("n1"), admin.StreamSpec{Name: brokertest.Named("s"), Durability: "Durable", Shards: 1})
+		c.AwaitInSync()
+		st, err := c.Node("n1").Broker().Admin().Stream(brokertest.Bounded(t), brokertest.Named("s"))
+		testkit.Must(t, err)
+		owner := c.Node(st.Shards[0].Owner)
+		owner.Kill()
+		time.Sleep(time.Minute)
+		other := slices.DeleteFunc(c.Nodes(), func(n *simcluster.Node) bool { return n == owner })[0]
+		s := &httpSite{t, c, other, other}
+		s.wantValueError("key", "broker "+owner.Name+", which serves shard 0 of dev/default/s")
+	})
 }

@@ -23,7 +23,7 @@ func (g *group) frontier() (*wire.GroupFrontier, error) {
 	for e := range g.entries(func(s *summary) bool { return s.open > s.waiting }) {
 		if e.status != waiting {
 			list(e.key, e.rank)
-			retried += int(bit(e.failures > 0 || e.status == delayed))
+			retried += int(bit(e.wasRetried()))
 		}
 	}
 	var err error

@@ -36,9 +36,17 @@ func digestOf(p *page, entries []entry) *pageDigest {
 	return d
 }
 
+// awaitsRetry reports whether the record waits for another attempt, which may be due.
+func (e *entry) awaitsRetry() bool {
+	return e.status == delayed || e.status == available && e.failures > 0
+}
+
+// wasRetried is like awaitsRetry, but also holds while that attempt is claimed or parked.
+func (e *entry) wasRetried() bool { return e.status == delayed || e.failures > 0 }
+
 func countRetriesIn(entries []entry) (n int) {
 	for i := range entries {
-		if e := &entries[i]; e.status == delayed || e.status == available && e.failures > 0 {
+		if entries[i].awaitsRetry() {
 			n++
 		}
 	}
