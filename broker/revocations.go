@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"felix.dev/felix/broker/admin"
@@ -32,7 +33,7 @@ func (b *Broker) openRevocations(store adminapi.RevocationStore) {
 	instance := rand.Uint64() //nolint:gosec // not a secret
 	b.downstream = &downstream.Tracker{Current: func(tenant string) downstream.Snapshot {
 		age, list := b.revocationAge(), b.mode.RevocationList(tenant)
-		return downstream.Snapshot{List: list, Source: list.Revision(), Instance: instance, Age: age, Isolated: age >= isolationTime}
+		return downstream.Snapshot{List: list, Source: list.Version(), Instance: instance, Age: age, Isolated: age >= isolationTime}
 	}}
 	b.revocations = &adminapi.Revocations{
 		Store: store, Capabilities: b.capabilities, Clock: b.clock, Loading: func() bool { return !b.streamsLoaded.Load() },
@@ -72,7 +73,7 @@ func (b *Broker) watchRevocation(p *auth.Principal, issued time.Time) func() boo
 	if issued.After(p.Expires) { // an issuer that writes milliseconds would place its tokens beyond every cutoff
 		issued = time.Time{}
 	}
-	return revocation.Watch(b.mode, p.Tenant, p.Subject, issued)
+	return revocation.Watch(b.mode, revocation.Token{Tenant: p.Tenant, Subject: p.Subject, Issued: issued, ID: p.TokenID, Session: p.SessionID})
 }
 
 // expireRevocations ends the revocations whose time has passed. Only one broker of a cluster does so.
@@ -107,7 +108,7 @@ func (u unrevokedTokens) VerifyBearer(ctx context.Context, token string) (*auth.
 
 func (u unrevokedTokens) check(ctx context.Context, token string, p *auth.Principal, err error) (*auth.Principal, error) {
 	if err != nil {
-		return nil, err
+		return nil, explainScheme(token, err)
 	}
 	if u.relay != nil && !p.Judged() {
 		if err := u.relay.awaitFirstList(ctx, p.Tenant, token); err != nil {
@@ -118,6 +119,15 @@ func (u unrevokedTokens) check(ctx context.Context, token string, p *auth.Princi
 		return nil, &auth.Error{Reason: auth.ReasonRevoked, Err: &audit.CallerError{Subject: p.Subject, Tenant: p.Tenant}}
 	}
 	return p, nil
+}
+
+// explainScheme replaces the hint of a rejected token that still has the scheme of an Authorization header.
+func explainScheme(token string, err error) error {
+	rejection, ok := errors.AsType[*auth.Error](err)
+	if scheme, _, _ := strings.Cut(token, " "); !ok || !strings.EqualFold(scheme, "Bearer") {
+		return err
+	}
+	return &auth.Error{Reason: rejection.Reason, Err: rejection.Err, Hint: `the token begins with "Bearer "; pass it without that prefix`}
 }
 
 // adminAuthorizer returns the authorizer of the admin API.

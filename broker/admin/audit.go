@@ -36,6 +36,8 @@ var auditActions = map[string]string{
 	"POST " + revocationsPath:            "token.revoke",
 	"POST " + revocationsPath + "/lift":  "token.lift",
 	"POST " + revocationsPath + "/merge": "token.merge_revocations",
+	"POST " + signOutsPath:               "token.sign_out",
+	"POST " + signOutsPath + "/merge":    "token.merge_sign_outs",
 
 	"POST /v1/restores": "restore.begin",
 	"POST /v1/restores/{tenant}/{namespace}/{stream}/finish": "restore.finish",

@@ -123,7 +123,9 @@ func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Pri
 				line.Subject, line.Tenant = caller.Subject, caller.Tenant
 			}
 			if refused, ok := errors.AsType[*auth.Error](err); ok {
-				return rejected(refused.Reason, "token")
+				e := rejected(refused.Reason, "token")
+				e.Message = refused.WithHint(e.Message)
+				return e
 			}
 			return err
 		}

@@ -29,10 +29,13 @@ type openAPI struct {
 type apiPath struct {
 	Get, Put, Post, Patch, Delete *apiOperation
 
-	Parameters []struct {
-		Name    string
-		Example any
-	}
+	Parameters []apiParameter
+}
+
+type apiParameter struct {
+	Name, In string
+	Required bool
+	Example  any
 }
 
 func (p apiPath) operations() map[string]*apiOperation {
@@ -45,6 +48,7 @@ func (p apiPath) operations() map[string]*apiOperation {
 
 type apiOperation struct {
 	Security    []any // nil inherits the document's requirement; empty means unauthenticated
+	Parameters  []apiParameter
 	RequestBody apiBody
 	Responses   map[string]apiBody
 }
@@ -89,6 +93,7 @@ var bodyTypes = []reflect.Type{
 	reflect.TypeFor[StandbyRequest](), reflect.TypeFor[StandbyUpdate](), reflect.TypeFor[DemoteRequest](), reflect.TypeFor[Demoted](), reflect.TypeFor[PromoteRequest](),
 	reflect.TypeFor[GroupConfig](), reflect.TypeFor[GroupSettings](), reflect.TypeFor[DeadLetterList](), reflect.TypeFor[StateProgress](),
 	reflect.TypeFor[RevokeRequest](), reflect.TypeFor[LiftRequest](), reflect.TypeFor[RevocationResult](), reflect.TypeFor[RevocationList](),
+	reflect.TypeFor[SignOutRequest](), reflect.TypeFor[SignOutResult](), reflect.TypeFor[SignOutList](),
 }
 
 func readOpenAPI(t *testing.T) openAPI {
@@ -204,6 +209,12 @@ func TestOpenAPIExamples(t *testing.T) {
 		}
 		for method, op := range item.operations() {
 			t.Run(method+target, func(t *testing.T) {
+				target := target
+				for _, p := range op.Parameters {
+					if p.Required && p.In == "query" && p.Example != nil {
+						target += fmt.Sprint("?", p.Name, "=", p.Example)
+					}
+				}
 				h, _ := newClusterTestServer(t)
 				orders := Name{Tenant: "shop", Namespace: "default", Stream: "orders"}
 				h.create(orders)

@@ -19,6 +19,8 @@ type revocationStore interface {
 	Revoke(ctx context.Context, by revocation.Author, req RevokeRequest) (RevocationResult, error)
 	Lift(ctx context.Context, by revocation.Author, req LiftRequest) (RevocationResult, error)
 	Merge(ctx context.Context, by revocation.Author, entries []Revocation) error
+	SignOut(ctx context.Context, req SignOutRequest) (SignOutResult, error)
+	MergeSignOuts(ctx context.Context, tenant string, entries []SignOut) error
 	// Rejects reports whether this broker's copy of the lists revokes a credential.
 	Rejects(tenant, subject string, issued time.Time) bool
 	// Incomplete reports whether that copy may lack entries because the broker is starting.
@@ -32,6 +34,7 @@ func (s *Server) revocationRoutes(mux router) {
 	}))
 	mux.Handle(revocationsPath+"/lift", s.byMethod(map[string]handler{http.MethodPost: s.authenticated(s.liftRevocation)}))
 	mux.Handle(revocationsPath+"/merge", s.byMethod(map[string]handler{http.MethodPost: s.authenticated(s.mergeRevocations)}))
+	s.signOutRoutes(mux)
 }
 
 // allowsRevocations reports whether the caller may read a tenant's list or, if change is set, modify it.
@@ -188,9 +191,9 @@ func (s *Server) listRevocations(w http.ResponseWriter, r *http.Request, p Princ
 	for _, tenant := range tenants {
 		revision += st.Revocations(tenant).Revision()
 	}
-	page := RevocationList{Revocations: []Revocation{}, Revision: strconv.FormatUint(revision, 16)}
+	page := RevocationList{Revocations: []Revocation{}, Revision: strconv.FormatUint(revision, 16), SignOuts: summarizeSignOuts(st, tenants)}
 	if page.Revision != params.Get("unless_revision") {
-		page.fill(st, tenants, params.Get("after"), lifted)
+		page.fill(st, tenants, params.Get("after"), params.Get("subject"), lifted)
 	}
 	writeJSON(w, http.StatusOK, page)
 	return nil
@@ -219,8 +222,9 @@ func (s *Server) readableRevocations(ctx context.Context, p Principal, only stri
 	return st, tenants, nil
 }
 
-// fill adds the entries that follow the position after, which has the form TENANT/SUBJECT.
-func (l *RevocationList) fill(st *catalog.State, tenants []string, after string, lifted bool) {
+// fill adds the entries that follow the position after, which has the form TENANT/SUBJECT. The empty subject selects
+// all subjects.
+func (l *RevocationList) fill(st *catalog.State, tenants []string, after, subject string, lifted bool) {
 	firstTenant, lastSubject, _ := strings.Cut(after, "/")
 	for _, tenant := range tenants {
 		if tenant < firstTenant {
@@ -229,7 +233,8 @@ func (l *RevocationList) fill(st *catalog.State, tenants []string, after string,
 			lastSubject = ""
 		}
 		for e := range st.Revocations(tenant).After(lastSubject) {
-			if !lifted && !e.Active() {
+			isSelected := subject == "" || e.Subject == subject
+			if !isSelected || !lifted && !e.Active() {
 				continue
 			}
 			if n := len(l.Revocations); n == revocationsPerPage {

@@ -53,6 +53,12 @@ func (f *fakeRevocations) Merge(_ context.Context, by revocation.Author, entries
 	return f.cat.MergeRevocations(cmd)
 }
 
+func (*fakeRevocations) SignOut(context.Context, SignOutRequest) (SignOutResult, error) {
+	return SignOutResult{}, nil
+}
+
+func (*fakeRevocations) MergeSignOuts(context.Context, string, []SignOut) error { return nil }
+
 func revocationOf(tenant, subject string) Revocation {
 	at := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	return Revocation{Tenant: tenant, Subject: subject, Cutoff: at, RevokedAt: at}
@@ -89,6 +95,12 @@ func TestRevocationsNeedATenantWidePermission(t *testing.T) {
 		_, err = client.LiftRevocation(ctx, "t1", "ann")
 		check("lift", c.change, err)
 		check("merge", c.change, client.MergeRevocations(ctx, []Revocation{revocationOf("t1", "ann")}))
+		_, err = client.SignOuts(ctx, SignOutQuery{Tenant: "t1"})
+		check("list sign-outs", c.read, err)
+		_, err = client.SignOut(ctx, SignOutRequest{Tenant: "t1", Subject: "bo", ID: "1"})
+		check("sign out", c.change, err)
+		largest := SignOut{Tenant: "t1", Subject: strings.Repeat("<", revocation.MaxSubjectBytes), ID: strings.Repeat("<", revocation.MaxIDBytes)}
+		check("merge sign-outs", c.change, client.MergeSignOuts(ctx, slices.Repeat([]SignOut{largest}, signOutsPerMerge)))
 		_, err = client.Revoke(ctx, RevokeRequest{Subject: mirrorURI})
 		check("revoke mirrors", c.mirrors, err)
 		all, err := client.Revocations(ctx, RevocationQuery{})

@@ -69,6 +69,8 @@ type Unconfirmed struct {
 	Name string `json:"name"`
 	// Explanation, whose wording may change between releases.
 	Reason string `json:"reason"`
+	// Whether the relay will not apply the change until it is upgraded or reconfigured.
+	Ignores bool `json:"ignores,omitempty"`
 }
 
 // RevocationList is a page of revocations, ordered by tenant and subject.
@@ -79,6 +81,8 @@ type RevocationList struct {
 	Next string `json:"next,omitempty"`
 	// Changes whenever an entry of the selected tenants does. Set only in responses.
 	Revision string `json:"revision,omitempty"`
+	// The selected tenants that have sign-outs, which have their own list and do not affect the revision. Set only in responses.
+	SignOuts []SignOutSummary `json:"sign_outs,omitempty"`
 }
 
 // RevocationQuery selects revocations.
@@ -121,7 +125,7 @@ func (c *Client) Revocations(ctx context.Context, q RevocationQuery) (all Revoca
 			return RevocationList{}, err
 		}
 		if all.Revision == "" {
-			all.Revision = page.Revision
+			all.Revision, all.SignOuts = page.Revision, page.SignOuts
 		}
 		if all.Revocations = append(all.Revocations, page.Revocations...); page.Next == "" {
 			return all, nil

@@ -12,6 +12,8 @@ type tokenClaims struct {
 
 	Tenant      string   `json:"tid"`
 	Permissions []string `json:"perms"`
+	// Session can have any type, because earlier releases ignore it.
+	Session any `json:"sid,omitempty"`
 
 	// wantTenant is the tenant that the tid claim must match. It is not part of the token.
 	wantTenant string

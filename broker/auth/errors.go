@@ -23,7 +23,7 @@ const (
 	ReasonTenant        Reason = "tenant"
 	// ReasonReview means that the Kubernetes API server did not authenticate the token.
 	ReasonReview Reason = "review"
-	// ReasonRevoked means that the token was issued before the cutoff of its subject's revocation.
+	// ReasonRevoked means that the token was signed out, or issued before the cutoff of its subject's revocation.
 	ReasonRevoked Reason = "revoked"
 )
 
@@ -39,7 +39,18 @@ func Reasons() []Reason {
 // error, because only a different token can succeed.
 type Error struct {
 	Reason Reason
-	Err    error // optional detail
+	Err    error // optional detail, which is only for the broker's log
+	// Hint explains the rejection to the client, and may be empty. Unless the token's signature is valid, it depends only
+	// on what the client sent.
+	Hint string
+}
+
+// WithHint returns a message for the client, followed by the hint if there is one.
+func (e *Error) WithHint(message string) string {
+	if e.Hint == "" {
+		return message
+	}
+	return message + ": " + e.Hint
 }
 
 // Error returns the reason and the detail.

@@ -67,6 +67,27 @@ func (keys RecordKeys) Covers(key string, prefix bool) bool {
 	})
 }
 
+// String describes the set in an error message, and abbreviates a large one.
+func (keys RecordKeys) String() string {
+	const shown = 3
+	var parts []string
+	for _, r := range keys[:min(len(keys), shown)] {
+		parts = append(parts, r.String())
+	}
+	if len(keys) > shown {
+		parts = append(parts, fmt.Sprintf("and %d more", len(keys)-shown))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// String describes the range in an error message.
+func (r keyRange) String() string {
+	if r.prefix {
+		return fmt.Sprintf("prefix %.64q", r.key)
+	}
+	return fmt.Sprintf("key %.64q", r.key)
+}
+
 // keyParent returns the part of a resource that precedes a key of s.
 func keyParent(s Stream) string {
 	return KeyResourcePrefix + s.Tenant + "/" + s.Namespace + "/" + s.Name

@@ -27,6 +27,7 @@ type Claims struct {
 	NotBefore   time.Time // the nbf claim; omitted if zero
 	Expires     time.Time // the exp claim; required, and must be after IssuedAt
 	ID          string    // the jti claim; omitted if empty
+	Session     string    // the sid claim, which the tokens of a login session share; omitted if empty
 }
 
 // Validate returns all errors in the claims.
@@ -70,6 +71,9 @@ func Mint(key SigningKey, c Claims) (string, error) {
 	}{tokenClaims{Tenant: c.Tenant, Permissions: c.Permissions}, aud}
 	body.RegisteredClaims = jwt.RegisteredClaims{
 		Issuer: Issuer, Subject: c.Subject, ID: c.ID, IssuedAt: jwt.NewNumericDate(c.IssuedAt), ExpiresAt: jwt.NewNumericDate(c.Expires),
+	}
+	if c.Session != "" {
+		body.Session = c.Session
 	}
 	if !c.NotBefore.IsZero() {
 		body.NotBefore = jwt.NewNumericDate(c.NotBefore)

@@ -11,6 +11,8 @@ type Principal struct {
 	Tenant string
 	// Expires is the token's exp claim. Access can end at a different time, which Ended reports.
 	Expires time.Time
+	// TokenID and SessionID are the jti and sid claims, by which the token can be revoked. Each is empty if it is missing.
+	TokenID, SessionID string
 
 	lifetime   *Lifetime // when the principal's access ends; nil if it never does
 	grants     grants

@@ -89,6 +89,21 @@ func (g grants) allowsKey(action Action, cache, key string, prefix bool) bool {
 	})
 }
 
+// GrantedCacheKeys returns the keys of a cache that the principal's grants by key name for an action.
+func (p *Principal) GrantedCacheKeys(action Action, cache Stream) (keys RecordKeys) {
+	if p == nil || p.Tenant != cache.Tenant {
+		return nil
+	}
+	resource := CacheResource(cache.Tenant, cache.Namespace, cache.Name)
+	for _, g := range p.grants[action] {
+		if g.scoped && g.parent.match(resource) {
+			key, prefix := strings.CutSuffix(g.item, "*")
+			keys = append(keys, keyRange{key, prefix})
+		}
+	}
+	return keys
+}
+
 // DecideCache authorizes action on a cache key or, if prefix is set, on all keys that begin with key. With prefix, an
 // empty key means the whole cache. An external authorizer always decides for the whole cache.
 func (p *Principal) DecideCache(ctx context.Context, action Action, cache Stream, key string, prefix bool) (Decision, error) {

@@ -128,7 +128,7 @@ func (v *Verifier) Verify(ctx context.Context, tenant, token string) (*Principal
 	}
 	set, err := v.cfg.Keys.KeySet(tenant)
 	if err != nil {
-		return nil, reject(ReasonUnknownTenant, err)
+		return nil, &Error{Reason: ReasonUnknownTenant, Err: err, Hint: v.explain(tenant, token, ReasonUnknownTenant)}
 	}
 	result, err := v.verifyCached(ctx, tenant, token, set)
 	if err != nil {
@@ -150,11 +150,14 @@ func (v *Verifier) VerifyBearer(ctx context.Context, token string) (*Principal, 
 	case len(token) > MaxTokenBytes:
 		return nil, reject(ReasonMalformed, fmt.Errorf("longer than %d bytes", MaxTokenBytes))
 	}
-	var c tokenClaims
-	if _, _, err := v.parser.ParseUnverified(token, &c); err != nil {
-		return nil, classifyJWTError(err)
+	claims := jwt.MapClaims{} // Verify explains a claim of the wrong type
+	if _, _, err := v.parser.ParseUnverified(token, claims); err != nil {
+		rejection := classifyJWTError(err)
+		rejection.Hint = hintNoJWT
+		return nil, rejection
 	}
-	return v.Verify(ctx, c.Tenant, token)
+	tenant, _ := claims["tid"].(string)
+	return v.Verify(ctx, tenant, token)
 }
 
 // trimLineEnd removes the line ending of a token that a client read from a file. The jwt package would reject it.
@@ -219,10 +222,14 @@ func (v *Verifier) verifyUncached(tenant, token string, set *KeySet) verifyResul
 		return keys, nil
 	})
 	if err != nil {
-		return verifyResult{rejection: classifyJWTError(err), keySet: set, expires: v.cfg.Now().Add(v.cfg.RefusedFor)}
+		rejection := classifyJWTError(err)
+		rejection.Hint = v.explain(tenant, token, rejection.Reason)
+		return verifyResult{rejection: rejection, keySet: set, expires: v.cfg.Now().Add(v.cfg.RefusedFor)}
 	}
 	exp := c.ExpiresAt.Time
 	p := &Principal{Subject: c.Subject, Tenant: c.Tenant, Expires: exp, grants: compileGrants(c.Permissions)}
+	p.TokenID = c.ID
+	p.SessionID, _ = c.Session.(string)
 	signer := set.findSigner(parsed)
 	var revoked func() bool
 	if watch := v.cfg.WatchRevocation; watch != nil {

@@ -44,5 +44,10 @@ func bootstrapCommands(found FoundCluster, standalone *State, limit int) ([]Comm
 	for _, cmd := range MergesOf(standalone.revocations.changes(revocationIndex{})) {
 		all = append(all, cmd)
 	}
+	for _, changes := range standalone.revocations.signOutChanges(revocationIndex{}) {
+		for _, cmd := range (MergeSignOuts{Tenant: changes.Tenant, Entries: changes.Entries}).Split() {
+			all = append(all, cmd)
+		}
+	}
 	return append(all, page, FinishImport{}), nil
 }

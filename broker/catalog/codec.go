@@ -92,6 +92,7 @@ var commandDecoders = indexDecoders(
 	decodeAs[CancelRebalance],
 	decodeAs[StoreKafkaGroups],
 	decodeAs[MergeRevocations],
+	decodeAs[MergeSignOuts],
 )
 
 func decodeAs[C Command](raw json.RawMessage) (Command, error) {

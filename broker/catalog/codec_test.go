@@ -60,6 +60,7 @@ func TestCommandsGolden(t *testing.T) {
 	maps.Copy(seen, golden(t, "testdata/commands-v7.jsonl", 7, everyRebalancingCommand()))
 	maps.Copy(seen, golden(t, "testdata/commands-kafka-v1.jsonl", 1, []Command{StoreKafkaGroups{[]KafkaGroup{kafkaGroup("t", 1, 3), kafkaGroup("t", 2, 0)}}}))
 	maps.Copy(seen, golden(t, "testdata/commands-v9-revocations.jsonl", 9, []Command{sampleRevocations()}))
+	maps.Copy(seen, golden(t, "testdata/commands-v10-sign-outs.jsonl", 10, []Command{sampleSignOuts()}))
 	maps.Copy(seen, golden(t, "testdata/commands-v9-cordon.jsonl", 9, []Command{CordonBroker{Node: "n1"}}))
 	if len(seen) != len(commandDecoders) {
 		t.Errorf("%d of %d commands are in the golden file", len(seen), len(commandDecoders))
@@ -72,6 +73,7 @@ func TestCommandsGoldenOfVersion2(t *testing.T) {
 	maps.Copy(seen, golden(t, "testdata/commands-v7.jsonl", 7, everyRebalancingCommand()))
 	maps.Copy(seen, golden(t, "testdata/commands-finalize-v8.jsonl", 8, []Command{Finalize{Version: 8, CompactTopics: true}}))
 	maps.Copy(seen, golden(t, "testdata/commands-v9-revocations.jsonl", 9, []Command{sampleRevocations()}))
+	maps.Copy(seen, golden(t, "testdata/commands-v10-sign-outs.jsonl", 10, []Command{sampleSignOuts()}))
 	maps.Copy(seen, golden(t, "testdata/commands-v9-cordon.jsonl", 9, []Command{CordonBroker{Node: "n1"}}))
 	if len(seen) != len(latestVersions) {
 		t.Errorf("%d of %d commands are in the golden file", len(seen), len(latestVersions))

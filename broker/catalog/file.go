@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"felix.dev/felix/broker/internal/base/capability"
 	"felix.dev/felix/broker/vfs"
 	"felix.dev/felix/internal/rules/revocation"
 )
@@ -15,7 +16,7 @@ import (
 
 const (
 	formatName    = "felix-catalog"
-	formatVersion = 10
+	formatVersion = 11
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -41,6 +42,8 @@ type fileBody struct {
 	CompactTopics bool `json:"compact_topics,omitempty"` // added in file version 9
 
 	Revocations []revocation.Entry `json:"revocations,omitempty"` // added in file version 10
+
+	SignOuts []revocation.SignOutChanges `json:"sign_outs,omitempty"` // added in file version 11
 }
 
 // encode encodes a state deterministically. It uses the lowest file version that can represent the state (see
@@ -60,6 +63,7 @@ func encode(s *State) ([]byte, error) {
 func envelopeOf(s *State) (fileEnvelope, error) {
 	body := fileBody{Floor: s.floor, Finalized: s.finalized, Streams: make([]fileStream, 0, s.Streams()), Tombstones: make([]fileTombstone, 0, s.tombstones.len())}
 	body.CompactTopics, body.Revocations = s.compactTopics, s.revocations.changes(revocationIndex{})
+	body.SignOuts = s.revocations.signOutChanges(revocationIndex{})
 	for e := range s.All() {
 		body.Streams = append(body.Streams, entryToFile(e))
 	}
@@ -76,6 +80,8 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 // so decoding requires exactly this version, raised to journalVersion if the file has a journal.
 func versionOf(s *State, cluster bool) int {
 	switch {
+	case s.finalized >= int(capability.SignOuts.Version()):
+		return 11
 	case s.finalized >= versionKeyOrder:
 		return 10
 	case s.finalized > VersionRebalancing: // a release without epochs would report a journal record with them as corruption
@@ -166,6 +172,7 @@ func decodeBody(path string, env *fileEnvelope) (*State, error) {
 	st := New()
 	st.floor, st.finalized, st.compactTopics = body.Floor, body.Finalized, body.CompactTopics
 	st.kafkaGroups, st.revocations = st.kafkaGroups.with(body.KafkaGroups...), st.revocations.with(body.Revocations)
+	st.revocations = st.revocations.withSignOuts(body.SignOuts)
 	for _, f := range body.Streams {
 		e, err := entryFromFile(f)
 		if err != nil {

@@ -168,9 +168,9 @@ func TestInvalidFileContent(t *testing.T) {
 }
 
 func TestVersionOfALaterRelease(t *testing.T) {
-	_, err := decode("c", envelope(11, `{"anything":[]}`))
+	_, err := decode("c", envelope(12, `{"anything":[]}`))
 	var version *VersionError
-	if !errors.As(err, &version) || version.Version != 11 || version.Understood != 10 {
+	if !errors.As(err, &version) || version.Version != 12 || version.Understood != 11 {
 		t.Errorf("got %v", err)
 	}
 }

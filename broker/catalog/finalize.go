@@ -84,6 +84,8 @@ func Requires(cmd Command) capability.Capability {
 	switch {
 	case create.Spec.Name.Stream == capability.TestStream && CommandVersion(create) <= int(capability.Baseline):
 		return capability.Test
+	case usesSignOuts(cmd):
+		return capability.SignOuts
 	case usesRevocations(cmd):
 		return capability.Revocations
 	case usesCordon(cmd):

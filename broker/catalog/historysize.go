@@ -17,6 +17,6 @@ func (s *State) HistoryBytes() map[string]int64 {
 	}
 	return map[string]int64{
 		"tombstones": int64(tombstones), "deleted_incarnations": int64(incarnations), "removed_brokers": int64(removed),
-		"kafka_members": int64(s.kafkaGroups.bytes), "revocations": s.revocations.bytes(),
+		"kafka_members": int64(s.kafkaGroups.bytes), "revocations": s.revocations.bytes() + s.revocations.signOutBytes(),
 	}
 }

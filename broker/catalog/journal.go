@@ -48,7 +48,8 @@ type journalChange struct {
 	RemovedTombstones []fileName      `json:"removed_tombstones,omitempty"`
 	KafkaGroups       []KafkaGroup    `json:"kafka_groups,omitempty"`
 
-	Revocations []revocation.Entry `json:"revocations,omitempty"`
+	Revocations []revocation.Entry          `json:"revocations,omitempty"`
+	SignOuts    []revocation.SignOutChanges `json:"sign_outs,omitempty"`
 }
 
 // encodeJournaled encodes a state as a file with an empty journal. The journal area is at least as large as the
@@ -78,6 +79,7 @@ func padding(n int) []byte { return bytes.Repeat([]byte(journalPadding), n) }
 func encodeRecord(seq uint64, old, next *State) ([]byte, error) {
 	change := journalChange{Seq: seq, Floor: next.floor, KafkaGroups: next.kafkaGroups.changes(old.kafkaGroups)}
 	change.Revocations = next.revocations.changes(old.revocations)
+	change.SignOuts = next.revocations.signOutChanges(old.revocations)
 	for c := range next.Changes(old) {
 		if c.New == nil {
 			change.RemovedStreams = append(change.RemovedStreams, fileName(c.Name))
@@ -181,7 +183,7 @@ func replayRecord(s *State, line []byte, seq uint64) error {
 		return fmt.Errorf("unexpected sequence number %d", change.Seq)
 	}
 	s.floor, s.kafkaGroups = change.Floor, s.kafkaGroups.with(change.KafkaGroups...)
-	s.revocations = s.revocations.with(change.Revocations)
+	s.revocations = s.revocations.with(change.Revocations).withSignOuts(change.SignOuts)
 	for _, n := range change.RemovedStreams {
 		s.streams.set(n.name(), nil)
 	}

@@ -57,7 +57,7 @@ func (t *transition) checkAllowed(cmd Command) error {
 		}
 	}
 	switch cmd.(type) {
-	case CreateStream, UpdateStream, DeleteStream, ReserveOffsets, Finalize, StoreKafkaGroups, MergeRevocations:
+	case CreateStream, UpdateStream, DeleteStream, ReserveOffsets, Finalize, StoreKafkaGroups, MergeRevocations, MergeSignOuts:
 		return nil
 	}
 	if t.old.cluster == "" {

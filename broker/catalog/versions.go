@@ -30,13 +30,15 @@ var latestVersions = map[Kind]int{
 	BeginMove{}.kind(): 7, FinishMove{}.kind(): 7, CancelMove{}.kind(): 7, AddGroups{}.kind(): 7,
 	PinShard{}.kind(): 7, PinLeader{}.kind(): 7, SetAutoRebalance{}.kind(): 7,
 	StartRebalance{}.kind(): 7, FinishRebalance{}.kind(): 7, CancelRebalance{}.kind(): 7, Finalize{}.kind(): 8,
-	CordonBroker{}.kind(): 9, MergeRevocations{}.kind(): 9,
+	CordonBroker{}.kind(): 9, MergeRevocations{}.kind(): 9, MergeSignOuts{}.kind(): 10,
 }
 
 // CommandVersion returns the version in which a command is encoded. See Requires for the capability that must be
 // enabled before the command is proposed.
 func CommandVersion(cmd Command) int {
 	switch {
+	case usesSignOuts(cmd):
+		return int(capability.SignOuts.Version())
 	case usesRevocations(cmd):
 		return int(capability.Revocations.Version())
 	case usesCordon(cmd):

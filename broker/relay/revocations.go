@@ -28,6 +28,8 @@ const (
 	isolationTime = downstream.MaxWait + time.Second
 	// maxRevocations limits a tenant's revocations. It exceeds a broker's limit, because a lift can arrive late.
 	maxRevocations = 4 * revocation.MaxEntries
+	// maxSignOutBytes exceeds a broker's limit, because an expiry can arrive late.
+	maxSignOutBytes = 2 * revocation.MaxSignOutBytes
 )
 
 // poller follows a tenant's revocation list for as long as the tenant has an upstream client.
@@ -50,6 +52,8 @@ type listState struct {
 	fetchedAt time.Time     // when upstream last sent a list, or else when the poller started
 	err       error         // the error of the last poll
 	rejection *stream.Error // set if err means that upstream does not accept the relay's token
+
+	signOuts revocation.SignOutPosition // in upstream's list
 }
 
 // startPoller starts the poller of a new upstream entry. The caller holds mu.
@@ -137,6 +141,7 @@ func (r *Relay) fetchList(ctx context.Context, u *upstream, wait time.Duration) 
 	var first *wire.RevocationPage
 	for {
 		m.Downstream = r.cfg.Downstream.Reports(u.tenant)
+		m.SignOuts = new(st.signOuts)
 		response, err := c.Request(ctx, new(m), nil)
 		if err != nil {
 			return err
@@ -148,27 +153,44 @@ func (r *Relay) fetchList(ctx context.Context, u *upstream, wait time.Duration) 
 		if page.Pending {
 			return nil
 		}
-		entries, err := downstream.Entries(page, u.tenant, m.After)
-		if err != nil {
+		if err := st.merge(page, u.tenant, m.After); err != nil {
 			return err
-		}
-		if len(entries) > 0 {
-			st.List = st.List.Merge(entries...)
-		}
-		if st.List.Active() > maxRevocations {
-			return fmt.Errorf("the list exceeds %d revocations; restart the relay", maxRevocations)
 		}
 		switch first = cmp.Or(first, page); {
 		case page.Instance != first.Instance: // the client has moved to a broker whose list may be older
 			first, m.After = nil, ""
 		case page.More:
-			m.After = entries[len(entries)-1].Subject
+			m.After = page.Entries[len(page.Entries)-1].Subject
+		case page.SignOuts != nil && page.SignOuts.More: // the subjects are complete, but Source must wait for the sign-outs
+			st.revision, m.Revision = first.Revision, first.Revision
+			first, m.After = nil, ""
 		default: // later pages come from later lists, so the relay now has at least the first page's list
 			u.poller.state.Store(st.completed(first))
 			return nil
 		}
 		u.poller.state.Store(new(st))
 	}
+}
+
+// merge adds a page that follows the given subject.
+func (s *listState) merge(page *wire.RevocationPage, tenant, after string) error {
+	entries, err := downstream.Entries(page, tenant, after)
+	if err != nil {
+		return err
+	}
+	if len(entries) > 0 {
+		s.List = s.List.Merge(entries...)
+	}
+	if page.SignOuts != nil {
+		if s.List, err = downstream.MergeSignOuts(s.List, page.SignOuts); err != nil {
+			return err
+		}
+		s.signOuts = revocation.SignOutPosition{Instance: page.Instance, After: page.SignOuts.Position}
+	}
+	if s.List.Active() > maxRevocations || s.List.SignOuts().Bytes() > maxSignOutBytes {
+		return fmt.Errorf("the list exceeds %d revocations or %d MiB of sign-outs; restart the relay", maxRevocations, maxSignOutBytes>>20)
+	}
+	return nil
 }
 
 func (s *listState) completed(first *wire.RevocationPage) *listState {

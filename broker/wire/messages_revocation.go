@@ -29,6 +29,8 @@ type RevocationFetch struct {
 	Initial bool `json:"initial,omitempty"`
 	// Downstream lists the relays below the sender.
 	Downstream []revocation.RelayReport `json:"downstream,omitempty"`
+	// SignOuts requests the tenant's sign-outs too.
+	SignOuts *revocation.SignOutPosition `json:"sign_outs,omitempty"`
 }
 
 // MessageType returns "revocation_fetch".
@@ -41,8 +43,8 @@ func (m *RevocationFetch) Target() Target {
 
 // RevocationPage is the response to RevocationFetch.
 type RevocationPage struct {
-	// Revision is a hash of the sender's list. Source is the Revision of the broker's list that the sender's list
-	// includes, so the two differ only on a relay.
+	// Revision is a hash of the sender's revoked subjects. Source identifies the broker's list, with its sign-outs, that
+	// the sender's list includes.
 	Revision uint64 `json:"revision,omitempty"`
 	Source   uint64 `json:"source,omitempty"`
 	// Instance identifies the sender's copy of the list. The pages of different instances do not form a complete list.
@@ -56,6 +58,8 @@ type RevocationPage struct {
 	// Entries are ordered by subject. More reports that another page follows.
 	Entries []revocation.WireEntry `json:"entries,omitempty"`
 	More    bool                   `json:"more,omitempty"`
+	// SignOuts is nil unless they were requested and the sender's release has them.
+	SignOuts *revocation.SignOutPage `json:"sign_outs,omitempty"`
 }
 
 // MessageType returns "revocation_page".

@@ -945,6 +945,10 @@ paths:
           in: query
           description: Select one tenant. Defaults to every tenant whose list the caller may read.
           schema: {type: string}
+        - name: subject
+          in: query
+          description: Select one subject. Releases before 0.6.0 ignore it.
+          schema: {type: string}
         - name: lifted
           in: query
           description: Include the entries that record a lift or an expiry, which a copy of the list needs.
@@ -1010,6 +1014,64 @@ paths:
           application/json:
             schema: {$ref: '#/components/schemas/RevocationList'}
             example: {revocations: [{tenant: shop, subject: ann, cutoff: '2027-01-01T12:01:00Z', revoked_at: '2027-01-01T12:00:00Z'}]}
+      responses:
+        '204':
+          description: The entries are stored.
+        default: {$ref: '#/components/responses/Error'}
+  /v1/revocations/sign-outs:
+    get:
+      operationId: listSignOuts
+      summary: List a tenant's signed-out tokens and sessions
+      parameters:
+        - name: tenant
+          in: query
+          required: true
+          description: The tenant.
+          example: shop
+          schema: {type: string}
+        - name: subject
+          in: query
+          description: Select one subject.
+          schema: {type: string}
+        - name: after
+          in: query
+          description: The `position` of an earlier response.
+          schema: {type: string}
+      responses:
+        '200':
+          description: A page of up to 2,000 entries.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SignOutList'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: signOut
+      summary: Revoke one token or login session by its ID
+      description: Requires format version 10. The response waits up to six seconds for brokers and relays to confirm.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SignOutRequest'}
+            example: {tenant: shop, subject: ann, id: wDbzkpdyjoXEmivJu84FRQ, expires: '2027-01-01T12:15:00Z'}
+      responses:
+        '200':
+          description: The sign-out is stored.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SignOutResult'}
+        default: {$ref: '#/components/responses/Error'}
+  /v1/revocations/sign-outs/merge:
+    post:
+      operationId: mergeSignOuts
+      summary: Merge up to 200 sign-outs of one tenant from a backup or another cluster
+      description: Entries that have expired are skipped.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SignOutList'}
+            example: {sign_outs: [{tenant: shop, subject: ann, id: wDbzkpdyjoXEmivJu84FRQ, expires: '2027-01-01T12:15:00Z', revoked_at: '2027-01-01T12:00:00Z'}]}
       responses:
         '204':
           description: The entries are stored.
@@ -2911,6 +2973,9 @@ components:
         reason:
           description: Explanation, whose wording may change between releases.
           type: string
+        ignores:
+          type: boolean
+          description: Whether the relay will not apply the change until it is upgraded or reconfigured.
     RevocationList:
       description: A page of revocations, ordered by tenant and subject.
       type: object
@@ -2925,6 +2990,82 @@ components:
         revision:
           description: Changes whenever an entry of the selected tenants does. Set only in responses.
           type: string
+        sign_outs:
+          type: array
+          items: {$ref: '#/components/schemas/SignOutSummary'}
+          description: The selected tenants that have sign-outs, which have their own list and do not affect the revision. Set only in responses.
+    SignOut:
+      type: object
+      properties:
+        tenant:
+          type: string
+          description: Tenant of the tokens.
+        subject:
+          type: string
+          description: Subject of the tokens.
+        id:
+          type: string
+          description: The jti claim of one token, or the sid claim that a session's tokens share.
+        expires:
+          type: string
+          format: date-time
+          description: When the last of the tokens expires. Brokers remove the entry about two minutes later.
+        revoked_at:
+          type: string
+          format: date-time
+          description: When the tokens were revoked.
+    SignOutList:
+      type: object
+      properties:
+        sign_outs:
+          type: array
+          items: {$ref: '#/components/schemas/SignOut'}
+          description: The entries.
+        position:
+          type: string
+          description: Value of the parameter after that selects the later entries, including future ones. Set only in responses.
+        more:
+          type: boolean
+          description: Whether later entries exist already.
+    SignOutRequest:
+      type: object
+      properties:
+        tenant:
+          type: string
+          description: Tenant of the tokens.
+        subject:
+          type: string
+          description: Subject of the tokens.
+        id:
+          type: string
+          description: The jti claim of one token, or the sid claim that a session's tokens share.
+        expires:
+          type: string
+          format: date-time
+          description: When the last of the tokens expires. A token with a later expiry would be accepted again.
+    SignOutResult:
+      type: object
+      properties:
+        sign_out:
+          $ref: '#/components/schemas/SignOut'
+          description: The stored entry.
+        unconfirmed:
+          type: array
+          items: {$ref: '#/components/schemas/Unconfirmed'}
+          description: Brokers and connected relays that have not confirmed the change. Repeat the request to check again.
+    SignOutSummary:
+      type: object
+      properties:
+        tenant:
+          type: string
+          description: The tenant.
+        count:
+          type: integer
+          format: int64
+          description: Number of entries.
+        position:
+          type: string
+          description: Position after the latest entry.
     FormatVersions:
       description: The state of an upgrade, which can be rolled back while finalized is below supported.
       type: object

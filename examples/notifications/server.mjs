@@ -1,21 +1,14 @@
 // The application's server. It serves the page, mints each user's token and publishes notifications.
 
-import { sign } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { TokenIssuer } from "@felix/client/server";
 
 const [port, felixURL, keyFile] = process.argv.slice(2);
-const signingKey = readFileSync(keyFile);
+const tokens = new TokenIssuer({ key: readFileSync(keyFile), tenant: "dev", lifetimeSeconds: 300 });
 const site = (name) => readFileSync(new URL(`site/${name}`, import.meta.url), "utf8").replaceAll("FELIX_URL", felixURL);
 
-function mint(subject, perms) {
-  const encode = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
-  const claims = { iss: "felix-auth", aud: "felix-broker", tid: "dev", sub: subject, exp: Math.floor(Date.now() / 1000) + 300, perms };
-  const signed = `${encode({ alg: "EdDSA", typ: "JWT" })}.${encode(claims)}`;
-  return `${signed}.${sign(null, Buffer.from(signed), signingKey).toString("base64url")}`;
-}
-
-/** Validates a user name. It becomes part of a permission, where * would match other users. */
+/** Validates a user name. */
 function userName(name) {
   if (!/^[a-z0-9]{1,32}$/.test(name ?? "")) {
     throw new RangeError("a user name must have 1 to 32 lowercase letters and digits");
@@ -24,17 +17,18 @@ function userName(name) {
 }
 
 function userToken(user) {
-  return mint(user, [
-    `stream.read:key:dev/default/notifications/${user}`,
-    `cache.write:cache:dev/default/presence/${user}`,
-    "cache.read:cache:dev/default/presence",
-  ]);
+  return tokens.mint({
+    subject: user,
+    read: { stream: "notifications", key: user },
+    readCache: "presence",
+    writeCache: { cache: "presence", key: user },
+  });
 }
 
 async function notify(from, to, text) {
   const response = await fetch(`${felixURL}/v1/streams/dev/default/notifications/records?key=${to}`, {
     method: "POST",
-    headers: { Authorization: `Bearer ${mint("server", ["stream.publish:stream:dev/default/notifications"])}` },
+    headers: { Authorization: `Bearer ${await tokens.mint({ subject: "server", publish: "notifications" })}` },
     body: JSON.stringify({ from, text }),
     signal: AbortSignal.timeout(10_000),
   });
@@ -54,7 +48,7 @@ async function respond(request) {
     case "GET /app.js":
       return [200, "text/javascript", site("app.js")];
     case "GET /token":
-      return [200, "text/plain", userToken(user())];
+      return [200, "text/plain", await userToken(user())];
     case "POST /notify":
       await notify(user(), userName(query.get("to")), query.get("text") ?? "");
       return [200, "text/plain", "sent"];

@@ -11,6 +11,11 @@ trap 'jobs -p | xargs kill 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 trap 'exit 0' INT TERM
 cd "$work"
 
+# Copy the application, and link the client as `npm install` would.
+cp -R "$here/server.mjs" "$here/site" .
+mkdir -p node_modules/@felix
+ln -s "$here/../../client/js" node_modules/@felix/client
+
 # Start a broker that accepts requests from the page's origin.
 "$felix" serve --dev --defaults 0.6 --listen 127.0.0.1:0 --admin 127.0.0.1:0 --log-level error \
 	--http "127.0.0.1:$api_port" --http-origin "http://127.0.0.1:$web_port" >/dev/null &
@@ -22,5 +27,5 @@ done
 echo "To use the CLI in another terminal: export FELIX_CONTEXT=$work/data/dev/context.yaml"
 
 api_url=http://127.0.0.1:$api_port
-node "$here/server.mjs" "$web_port" "$api_url" "${PUBLIC_API_URL:-$api_url}" data/dev/key.pem &
+node server.mjs "$web_port" "$api_url" "${PUBLIC_API_URL:-$api_url}" data/dev/key.pem &
 wait $!

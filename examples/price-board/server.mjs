@@ -1,27 +1,19 @@
 // The application's server. It serves the page, mints read-only tokens and publishes simulated prices.
 
-import { sign } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
+import { TokenIssuer } from "@felix/client/server";
 
 const [port, felixURL, publicURL, keyFile] = process.argv.slice(2);
-const signingKey = readFileSync(keyFile);
+const tokens = new TokenIssuer({ key: readFileSync(keyFile), tenant: "dev", lifetimeSeconds: 300 });
 const site = (name) => readFileSync(new URL(`site/${name}`, import.meta.url), "utf8").replaceAll("FELIX_URL", publicURL);
 const prices = { barley: 21.4, cocoa: 88.15, coffee: 64.3, oats: 17.85, rice: 29.6, sugar: 12.75, tea: 41.2, wheat: 23.9 };
-
-function mint(subject, action) {
-  const encode = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
-  const perms = [`${action}:stream:dev/default/prices`];
-  const claims = { iss: "felix-auth", aud: "felix-broker", tid: "dev", sub: subject, exp: Math.floor(Date.now() / 1000) + 300, perms };
-  const signed = `${encode({ alg: "EdDSA", typ: "JWT" })}.${encode(claims)}`;
-  return `${signed}.${sign(null, Buffer.from(signed), signingKey).toString("base64url")}`;
-}
 
 async function publish(product) {
   const response = await fetch(`${felixURL}/v1/streams/dev/default/prices/records?key=${product}`, {
     method: "POST",
-    headers: { Authorization: `Bearer ${mint("server", "stream.publish")}` },
+    headers: { Authorization: `Bearer ${await tokens.mint({ subject: "server", publish: "prices" })}` },
     body: prices[product].toFixed(2),
     signal: AbortSignal.timeout(10_000),
   });
@@ -47,7 +39,7 @@ async function changePrices() {
 }
 
 /** Returns the status, content type and body of a response. */
-function respond({ method, url }) {
+async function respond({ method, url }) {
   const [path] = url.split("?");
   switch (`${method} ${path}`) {
     case "GET /":
@@ -56,7 +48,7 @@ function respond({ method, url }) {
     case "GET /board.js":
       return [200, "text/javascript", site(path.slice(1))];
     case "GET /token":
-      return [200, "text/plain", mint("visitor", "stream.read")];
+      return [200, "text/plain", await tokens.mint({ subject: "visitor", read: "prices" })];
     default:
       return [404, "text/plain", "not found"];
   }
@@ -64,8 +56,8 @@ function respond({ method, url }) {
 
 await Promise.all(Object.keys(prices).map(publish));
 changePrices();
-createServer((request, response) => {
-  const [status, type, body] = respond(request);
+createServer(async (request, response) => {
+  const [status, type, body] = await respond(request);
   response.writeHead(status, { "Content-Type": `${type}; charset=utf-8`, "Cache-Control": "no-store" }).end(body);
 }).listen(Number(port), "127.0.0.1", () => {
   console.log(`Open http://127.0.0.1:${port}/. Press Ctrl-C to stop.`);

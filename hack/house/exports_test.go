@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var applicationPackages = []string{"api/v1alpha1", "broker", "broker/admin", "broker/auth", "broker/wire", "client", "client/otelfelix", "felixtest"}
+var applicationPackages = []string{"api/v1alpha1", "broker", "broker/admin", "broker/auth", "broker/wire", "client", "client/otelfelix", "client/tokens", "felixtest"}
 
 const implementationNotice = "This package is implementation. It stays compatible, but is not meant for applications."
 

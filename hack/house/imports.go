@@ -46,6 +46,7 @@ var allowedPackages = map[string][]string{
 	"felixtest": {"broker", "broker/admin", "broker/auth", "broker/vfs", "client"},
 
 	"client/otelfelix": {"broker/wire", "client"},
+	"client/tokens":    {"broker/auth", "broker/vfs"},
 
 	"api/v1alpha1":          {},
 	"controllers/autoscale": {"api/v1alpha1", "broker/admin"},

@@ -20,7 +20,7 @@ type layer struct {
 
 // layers runs from the top down. A package must not import from a higher layer.
 var layers = []layer{
-	{"Programs", "Main packages, and helpers that only applications link", "cmd/ felixtest client/otelfelix", false},
+	{"Programs", "Main packages, and helpers that only applications link", "cmd/ felixtest client/otelfelix client/tokens", false},
 	{"Command lines", "The commands of `felix` and `kubectl felix`, and the operations that they share", "internal/cli/", false},
 	{"Copies", "Backups and mirrors through the admin API, and reads of a stopped broker's files", "internal/copy/", false},
 	{"Operator", "Reconciles Kubernetes objects through the admin API", "controllers controllers/", false},

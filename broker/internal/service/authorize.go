@@ -81,8 +81,11 @@ func notGrantedError(p *auth.Principal, action auth.Action, t *wire.Target) *str
 	if action == auth.StreamPublish && p.GrantedKeys(action, authStream(t)) != nil {
 		hint = "; a grant by key allows no commits or conditional publishes"
 	}
-	if action == auth.StreamRead && readableKeys(p, t) != nil {
-		hint = "; the token grants only some keys, so the request must name those keys, or have a key filter that selects no others"
+	if keys := readableKeys(p, t); action == auth.StreamRead && keys != nil {
+		hint = "; the token grants only " + keys.String() + ", so the request must name those keys, or have a key filter that selects no others"
+	}
+	if keys := p.GrantedCacheKeys(action, authStream(t)); t.Cache && keys != nil {
+		hint = "; the token grants only " + keys.String()
 	}
 	return Errorf(wire.CodeForbidden, "%s on %s is not granted%s", describeAction(action), describeTarget(t), hint)
 }

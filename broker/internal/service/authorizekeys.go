@@ -35,15 +35,39 @@ func (s *Session) authorizeRead(t *wire.Target, filter wire.KeyFilter) (auth.Dec
 	if coversFilter(s.principal, t, filter) {
 		return auth.Decision{Allowed: true}, s.joinTenant()
 	}
-	return s.Authorize(readAction(t), *t)
+	d, e := s.Authorize(readAction(t), *t)
+	if e == nil || e.Code != wire.CodeForbidden {
+		return d, e
+	}
+	granted := readableKeys(s.principal, t)
+	for term := range filter.Terms() {
+		if granted != nil && !granted.Covers(term.Text, term.Prefix) {
+			return d, keyNotGrantedError(t, term.Text, term.Prefix, granted)
+		}
+	}
+	return d, e
+}
+
+// keyNotGrantedError names a requested key or prefix, and the ones that the token grants instead.
+func keyNotGrantedError(t *wire.Target, key string, prefix bool, granted auth.RecordKeys) *stream.Error {
+	kind := "key"
+	if prefix {
+		kind = "prefix"
+	}
+	return Errorf(wire.CodeForbidden, "%s on %s %.64q of %s is not granted; the token grants only %s", auth.StreamRead, kind, key, describeTarget(t), granted)
 }
 
 // authorizeKey returns an error unless the session may read that key of a stream.
 func (s *Session) authorizeKey(t *wire.Target, key []byte) *stream.Error {
-	if readableKeys(s.principal, t).Covers(string(key), false) {
+	granted := readableKeys(s.principal, t)
+	if granted.Covers(string(key), false) {
 		return s.joinTenant()
 	}
-	_, e := s.Authorize(auth.StreamRead, wire.Target{Tenant: t.Tenant, Namespace: t.Namespace, Name: t.Name})
+	whole := wire.Target{Tenant: t.Tenant, Namespace: t.Namespace, Name: t.Name}
+	_, e := s.Authorize(auth.StreamRead, whole)
+	if granted != nil && e != nil && e.Code == wire.CodeForbidden {
+		return keyNotGrantedError(&whole, string(key), false, granted)
+	}
 	return e
 }
 

@@ -46,7 +46,8 @@ func checkKeys(granted auth.RecordKeys, r wire.Records, name stream.Name) *strea
 			return Errorf(wire.CodeForbidden, "%s on %s is granted only for some keys, and record %d would be stored without a key; nothing was written",
 				auth.StreamPublish, name, i)
 		case !granted.Contains(a.Key):
-			return Errorf(wire.CodeForbidden, "%s on key %.64q of %s is not granted; nothing was written", auth.StreamPublish, a.Key, name)
+			return Errorf(wire.CodeForbidden, "%s on key %.64q of %s is not granted; the token grants only %s; nothing was written",
+				auth.StreamPublish, a.Key, name, granted)
 		}
 	}
 	return nil

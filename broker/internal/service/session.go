@@ -102,7 +102,7 @@ func (c *Conn) verifyToken(ctx context.Context, tenant, token string) (*auth.Pri
 	return c.svc.tokens().Verify(ctx, tenant, token)
 }
 
-// tokenError counts and logs a failed token verification. It returns an error for the client that omits the reason.
+// tokenError counts and logs a failed token verification. It returns an error for the client, which has only the hint.
 func (s *Session) tokenError(err error) *stream.Error {
 	results, log := s.svc.Metrics.Sessions.Auth, s.svc.Log
 	rejected, ok := errors.AsType[*auth.Error](err)
@@ -126,7 +126,7 @@ func (s *Session) tokenError(err error) *stream.Error {
 	if rejected.Reason == auth.ReasonRevoked { // only the holder of an authentic token learns this
 		return credentialsEnded(rejected.Reason)
 	}
-	return &stream.Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal, Message: "auth failed", Err: err}
+	return &stream.Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal, Message: rejected.WithHint("auth failed"), Err: err}
 }
 
 // principalLabel names a principal in logs and in subscription lists.

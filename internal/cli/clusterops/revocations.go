@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/base/sleep"
 	"felix.dev/felix/internal/rules/mirrorrole"
 	"felix.dev/felix/internal/text/flagparse"
 	"felix.dev/felix/internal/text/parse"
@@ -22,7 +23,8 @@ const MirrorSubject = mirrorrole.CertificateURI
 const (
 	RevokeHelp = `Reject the tokens of a subject that were issued before a cutoff, and end their sessions. The default
 cutoff is one minute from now, because an issuer's clock may be ahead. A token without an iat claim
-counts as old. A cutoff in the future bans the subject until then.
+counts as old. A cutoff in the future bans the subject until then. To end only one token or login
+session, use 'token sign-out' instead.
 
 Repeating the command can only raise the cutoff and extend --keep. The command exits with status 1
 if a broker or a connected relay has not confirmed the change.
@@ -48,6 +50,7 @@ type RevocationChange struct {
 	before string
 	cutoff time.Time // parsed from before; zero selects the broker's default
 	keep   time.Duration
+	wait   time.Duration // until new tokens are accepted, if the cutoff is "now"
 }
 
 // subjectFlag rejects a repetition, which would otherwise leave the first subject unchanged without a message.
@@ -62,7 +65,7 @@ func (subjectFlag) Type() string { return "string" }
 // Set implements pflag.Value.
 func (f subjectFlag) Set(subject string) error {
 	if *f.value != "" {
-		return errors.New("the command takes one subject; run it once for each")
+		return errors.New("the command takes one value; run it once for each")
 	}
 	*f.value = subject
 	return nil
@@ -72,7 +75,7 @@ func (f subjectFlag) Set(subject string) error {
 func NewRevoke(f *pflag.FlagSet) *RevocationChange {
 	c := &RevocationChange{flags: f}
 	f.Var(subjectFlag{&c.Subject}, "subject", "subject whose tokens to reject, without the tenant (required)")
-	f.StringVar(&c.before, "before", "", `reject tokens issued before this RFC 3339 time, or more than this duration ago; "forever" bans the subject (default one minute from now)`)
+	f.StringVar(&c.before, "before", "", `reject tokens issued before this RFC 3339 time, or more than this duration ago; "now" lets the subject sign in again at once, and "forever" bans it (default one minute from now)`)
 	f.DurationVar(&c.keep, "keep", 0, "end the revocation after this time, which must exceed the tokens' lifetime (default until it is lifted)")
 	return c
 }
@@ -100,8 +103,14 @@ func (c *RevocationChange) Parse(now time.Time) (err error) {
 		c.cutoff = forever
 		return nil
 	}
+	if _, err := parse.Enum(c.before, "now"); err == nil {
+		// Tokens have whole seconds, so the cutoff covers the current one, and Request waits for its end.
+		c.cutoff = now.Truncate(time.Second).Add(time.Second)
+		c.wait = c.cutoff.Sub(now)
+		return nil
+	}
 	if c.cutoff, err = flagparse.Time(c.before, now); err != nil {
-		return fmt.Errorf(`--before %q: %w, or "forever"`, c.before, err)
+		return fmt.Errorf(`--before %q: %w, "now" or "forever"`, c.before, err)
 	}
 	if c.cutoff.Unix() < 0 || c.cutoff.After(forever) {
 		return fmt.Errorf("--before %q: must be in the years 1970 to 9999", c.before)
@@ -129,6 +138,9 @@ func (c *RevocationChange) Request(result *admin.RevocationResult) Request {
 			*result, err = client.LiftRevocation(ctx, c.Tenant, c.Subject)
 		} else {
 			*result, err = client.Revoke(ctx, admin.RevokeRequest{Tenant: c.Tenant, Subject: c.Subject, Cutoff: c.cutoff, Keep: admin.Duration(c.keep)})
+		}
+		if err == nil && c.wait > 0 {
+			err = sleep.For(ctx, c.wait)
 		}
 		return explainOldBroker(err)
 	}

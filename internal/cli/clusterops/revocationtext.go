@@ -75,10 +75,14 @@ func (c *RevocationChange) Check(w io.Writer, result *admin.RevocationResult) er
 	if len(result.Unconfirmed) == 0 {
 		return nil
 	}
-	for _, u := range result.Unconfirmed {
+	printUnconfirmed(w, result.Unconfirmed)
+	return c.explainUnconfirmed(w, result)
+}
+
+func printUnconfirmed(w io.Writer, all []admin.Unconfirmed) {
+	for _, u := range all {
 		fmt.Fprintln(w, usertext.Escape(fmt.Sprintf("not confirmed by %s %s: %s", u.Kind, u.Name, u.Reason)))
 	}
-	return c.explainUnconfirmed(w, result)
 }
 
 // explainUnconfirmed prints what each kind of unconfirmed process needs, and returns the command's error.

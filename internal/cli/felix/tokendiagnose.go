@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/internal/text/term"
 )
 
-// explainAuthError adds a local diagnosis of the token to an authentication error. Brokers log the cause but
-// do not reveal it to unauthenticated clients.
+// explainAuthError adds a local diagnosis of the token to an authentication error. It names the settings, and
+// helps with brokers before 0.6.0, which do not reveal the cause.
 func explainAuthError(s *settings.Settings, err error) error {
 	if isRevoked(err) {
 		return explainRevocation(s, err)
@@ -28,6 +28,10 @@ func explainAuthError(s *settings.Settings, err error) error {
 		return err
 	}
 	reason := diagnoseToken(s, time.Now())
+	_, unreadable := parseTokenUnverified(s.Token.Value)
+	if brokerExplains := strings.Contains(err.Error(), ": the token"); brokerExplains && (reason == "" || unreadable != nil) {
+		return fmt.Errorf("%w: check the token (%s)", err, s.Token.From)
+	}
 	if reason == "" {
 		reason = fmt.Sprintf("the token (%s) is well formed and not expired; see the broker's log for the cause", s.Token.From)
 	}
@@ -49,7 +53,7 @@ func explainRevocation(s *settings.Settings, err error) error {
 	case token.IssuedAt.IsZero() || token.IssuedAt.After(token.Expires):
 		return fmt.Errorf("%w: the token (%s) of subject %q has no valid iat claim, so it counts as older than every cutoff", err, s.Token.From, token.Subject)
 	default:
-		return fmt.Errorf("%w: the token (%s) of subject %q was issued at %s, and 'felix token revocations' shows the cutoff",
+		return fmt.Errorf("%w: the token (%s) of subject %q was issued at %s, and 'felix token revocations' or 'felix token sign-outs' shows why",
 			err, s.Token.From, token.Subject, token.IssuedAt.UTC().Format(time.RFC3339))
 	}
 }

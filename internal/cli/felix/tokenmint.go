@@ -2,6 +2,7 @@ package felix
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -95,7 +96,7 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 			return fmt.Errorf("signing key: %w", err)
 		}
 		now := time.Now()
-		token, err := auth.Mint(signing, auth.Claims{Subject: *subject, Tenant: *tenant, Permissions: all, IssuedAt: now, Expires: now.Add(*expires)})
+		token, err := auth.Mint(signing, auth.Claims{Subject: *subject, Tenant: *tenant, Permissions: all, IssuedAt: now, Expires: now.Add(*expires), ID: rand.Text()})
 		if err != nil {
 			return err
 		}

@@ -25,6 +25,8 @@ type shownToken struct {
 	IssuedAt    time.Time `json:"issued_at,omitzero"`
 	Expires     time.Time `json:"expires,omitzero"`
 	Permissions []string  `json:"permissions"`
+	ID          string    `json:"id,omitempty"`
+	Session     string    `json:"session,omitempty"`
 	// Signature is "not checked", "good" or the verification error.
 	Signature string `json:"signature"`
 }
@@ -34,6 +36,7 @@ type tokenClaims struct {
 
 	Tenant      string   `json:"tid"`
 	Permissions []string `json:"perms"`
+	Session     any      `json:"sid"`
 }
 
 func (a *app) tokenShow() *cobra.Command {
@@ -112,8 +115,9 @@ func parseTokenUnverified(token string) (shownToken, error) {
 	}
 	s := shownToken{
 		Issuer: claims.Issuer, Subject: claims.Subject, Tenant: claims.Tenant, Audience: claims.Audience,
-		Permissions: claims.Permissions, Algorithm: parsed.Method.Alg(), Signature: "not checked",
+		Permissions: claims.Permissions, Algorithm: parsed.Method.Alg(), Signature: "not checked", ID: claims.ID,
 	}
+	s.Session, _ = claims.Session.(string)
 	// A key ID that is not a string is treated as absent.
 	s.KeyID, _ = parsed.Header["kid"].(string)
 	if claims.IssuedAt != nil {
@@ -149,6 +153,12 @@ func tokenTable(s shownToken) *term.Table {
 	t.Row("issuer", s.Issuer)
 	t.Row("audience", strings.Join(s.Audience, ", "))
 	t.Row("key", fmt.Sprintf("%s %s", s.Algorithm, s.KeyID))
+	if s.ID != "" {
+		t.Row("id", s.ID)
+	}
+	if s.Session != "" {
+		t.Row("session", s.Session)
+	}
 	t.Row("issued", formatTimestamp(s.IssuedAt))
 	t.Row("expires", formatTimestamp(s.Expires))
 	for i, p := range s.Permissions {

@@ -36,6 +36,7 @@ func (a *app) tokenCommand() *cobra.Command {
 		Example: "  kubectl felix token lift --subject ann",
 	}
 	cmd.AddCommand(a.revocationCommand(revoke, clusterops.NewRevoke(revoke.Flags())), a.revocationsCommand(), a.revocationCommand(lift, clusterops.NewLift(lift.Flags())))
+	cmd.AddCommand(a.signOutCommand(), a.signOutsCommand())
 	return cmd
 }
 

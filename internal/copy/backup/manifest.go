@@ -44,6 +44,8 @@ type manifest struct {
 	Streams []streamBackup `json:"streams"`
 	// Revokes is set if the notes revoke a subject. Earlier releases, which would ignore them, then reject the manifest.
 	Revokes bool `json:"revokes,omitempty"`
+	// SignsOut is like Revokes for sign-outs, which release 0.5.0 would ignore.
+	SignsOut bool `json:"signs_out,omitempty"`
 
 	notes *notes // optional metadata; nil if an earlier release wrote the manifest
 }
@@ -61,6 +63,7 @@ type notes struct {
 	TrimmedRecords uint64 `json:"trimmed_records,omitempty"`
 	// Revocations has the tenants' revocation lists, with their markers.
 	Revocations []admin.Revocation `json:"revocations,omitempty"`
+	SignOuts    []admin.SignOut    `json:"sign_outs,omitempty"`
 }
 
 type streamNotes struct {

@@ -191,7 +191,7 @@ func (d bodyDecoder) decodeFields(fields map[json.Token]any) error {
 
 func (d bodyDecoder) decodeBody(m *manifest) error {
 	seen := make(map[admin.Name]bool)
-	return d.decodeFields(map[json.Token]any{"id": &m.ID, "created": &m.Created, "revokes": &m.Revokes, "streams": func() error {
+	return d.decodeFields(map[json.Token]any{"id": &m.ID, "created": &m.Created, "revokes": &m.Revokes, "signs_out": &m.SignsOut, "streams": func() error {
 		var s streamBackup
 		if err := d.decodeStream(&s); err != nil {
 			return fmt.Errorf("stream %s: %w", s.Spec.Name, err)

@@ -48,6 +48,7 @@ type restoreSource struct {
 	warnings   []string
 
 	revocations []admin.Revocation // all entries of that backup
+	signOuts    []admin.SignOut
 }
 
 func (s *restoreSource) warnf(format string, args ...any) {
@@ -87,7 +88,8 @@ func (r *Repository) readSources(ctx context.Context, id string, names []admin.N
 		return nil, nil, err
 	}
 	for _, s := range sources {
-		if s.backupTime, s.revocations = m.Created, m.revocations(); m.notes != nil {
+		s.revocations, s.signOuts = m.revocations(), m.signOuts()
+		if s.backupTime = m.Created; m.notes != nil {
 			s.streamNotes, s.cutTime = m.notes.Streams[s.Incarnation], m.notes.CutTo
 		}
 		if s.Partial != "" {

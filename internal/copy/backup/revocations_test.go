@@ -191,3 +191,35 @@ func TestGoldenRevocations(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreKeepsSessionsSignedOut(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c, r := simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())
+		start := func(name string) *deployment {
+			n := c.AddStandalone(name).Start()
+			return &deployment{Client: n.Admin(), t: t, records: n.Client()}
+		}
+		source, target := start("source"), start("target")
+		signOut := func(id string, lifetime time.Duration) {
+			_, err := source.SignOut(t.Context(), admin.SignOutRequest{Tenant: "dev", Subject: "ann", ID: id, Expires: time.Now().Add(lifetime)})
+			testkit.Must(t, err)
+		}
+		source.create(admin.StreamSpec{Name: named("orders")})
+		signOut("expired", time.Second)
+		signOut("early", time.Hour)
+		old := r.create(source).ID
+		time.Sleep(3 * time.Minute)
+		signOut("late", time.Hour)
+		r.create(source)
+		r.restore(target, RestoreOptions{Backup: old})
+		list, err := target.SignOuts(t.Context(), admin.SignOutQuery{Tenant: "dev"})
+		var got []string
+		for _, e := range list.SignOuts {
+			got = append(got, e.ID)
+		}
+		slices.Sort(got)
+		if want := []string{"early", "late"}; err != nil || !slices.Equal(got, want) {
+			t.Errorf("restored sign-outs: got %q, %v, want %q", got, err, want)
+		}
+	})
+}

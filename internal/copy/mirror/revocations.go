@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -37,6 +38,7 @@ type revocationPass struct {
 	revision string
 	uncopied []mirrorstatus.Item
 	err      error
+	signOuts revocations.Positions // in the source's lists
 }
 
 func (m *Mirror) revocationScope(names []admin.Name) revocations.Scope {
@@ -48,10 +50,25 @@ func (c *revocationCopy) copy(ctx context.Context, scope revocations.Scope) erro
 	if last := c.last.Load(); last != nil && time.Since(last.at) < revocationRecheck && slices.Equal(last.tenants, scope.Tenants) {
 		now, err := c.mirror.Source.Revocations(ctx, admin.RevocationQuery{UnlessRevision: last.revision})
 		if (err == nil || admin.IsUnknownPath(err)) && now.Revision == last.revision {
-			return last.err
+			return cmp.Or(c.copyNewSignOuts(ctx, scope, last, now.SignOuts), last.err)
 		}
 	}
 	return c.compare(ctx, scope)
+}
+
+// copyNewSignOuts copies the sign-outs that were stored since a pass. There can be too many to compare them every time.
+func (c *revocationCopy) copyNewSignOuts(ctx context.Context, scope revocations.Scope, last *revocationPass, summaries []admin.SignOutSummary) error {
+	entries, positions, err := revocations.ReadSignOuts(ctx, c.mirror.Source, scope, summaries, last.signOuts)
+	if err != nil || len(entries) == 0 {
+		return wrap("source", err)
+	}
+	if err := revocations.StoreSignOuts(ctx, c.mirror.Target, entries); err != nil {
+		return wrap("target", err)
+	}
+	next := *last
+	next.signOuts = positions
+	c.last.CompareAndSwap(last, &next)
+	return nil
 }
 
 // compare is like copy, but does not assume that the target still has an earlier copy.
@@ -61,11 +78,21 @@ func (c *revocationCopy) compare(ctx context.Context, scope revocations.Scope) e
 	if err != nil {
 		return wrap("source", err)
 	}
-	err = wrap("target", revocations.Store(ctx, c.mirror.Target, lists.Entries))
+	// The subjects come first, so that a long list of sign-outs cannot delay the revocation of a stolen token.
+	subjectsErr := revocations.Store(ctx, c.mirror.Target, lists.Entries)
+	signOuts, positions, err := revocations.ReadSignOuts(ctx, c.mirror.Source, scope, lists.SignOuts, nil)
+	if err != nil {
+		return wrap("source", err)
+	}
+	signOutsErr := revocations.StoreMissingSignOuts(ctx, c.mirror.Target, signOuts)
+	if adminretry.IsTransient(signOutsErr) {
+		return wrap("target", signOutsErr)
+	}
+	err = wrap("target", cmp.Or(subjectsErr, signOutsErr))
 	if adminretry.IsTransient(err) || err != nil && ctx.Err() != nil {
 		return err
 	}
-	pass := &revocationPass{began, scope.Tenants, lists.Revision, uncopiedLists(&lists), err}
+	pass := &revocationPass{began, scope.Tenants, lists.Revision, uncopiedLists(&lists), err, positions}
 	if last := c.last.Swap(pass); last == nil || !slices.Equal(last.uncopied, pass.uncopied) {
 		for _, item := range pass.uncopied {
 			adminretry.Noticef(ctx, "warning: the %s are not copied: %s", item.Name, item.Reason)
@@ -162,12 +189,30 @@ func (m *Mirror) compareRevocations(ctx context.Context, names []admin.Name, rep
 	missing, err := revocations.Missing(ctx, m.Target, slices.DeleteFunc(lists.Entries, func(e admin.Revocation) bool {
 		return !revocations.IsActive(e) || time.Since(e.RevokedAt).Abs() < maxUnconfirmed
 	}))
-	if len(missing) == 0 {
+	if err != nil {
 		return wrap("target", err)
+	}
+	if len(missing) == 0 {
+		return m.compareSignOuts(ctx, m.revocationScope(names), lists.SignOuts)
 	}
 	tenant := slices.Min(slices.Collect(maps.Keys(missing)))
 	return fmt.Errorf("the target lacks %s of tenant %s, or hides that list from its token; check 'felix mirror run' and its log",
 		term.Plural(len(missing[tenant]), "revocation"), tenant)
+}
+
+// compareSignOuts returns an error if the target lacks sign-outs that a running mirror would have copied by now.
+func (m *Mirror) compareSignOuts(ctx context.Context, scope revocations.Scope, summaries []admin.SignOutSummary) error {
+	entries, _, err := revocations.ReadSignOuts(ctx, m.Source, scope, summaries, nil)
+	if err != nil {
+		return wrap("source", err)
+	}
+	missing, err := revocations.MissingSignOuts(ctx, m.Target, slices.DeleteFunc(entries, func(e admin.SignOut) bool {
+		return time.Since(e.RevokedAt).Abs() < maxUnconfirmed || e.Expires.Before(time.Now())
+	}))
+	if len(missing) == 0 {
+		return wrap("target", err)
+	}
+	return fmt.Errorf("the target lacks %s, or hides them from its token; check 'felix mirror run' and its log", term.Plural(len(missing), "sign-out"))
 }
 
 // explainRevoked adds the remedy to the error for a revoked token or certificate.

@@ -120,6 +120,37 @@ func TestRevocationsAndLiftsReachBothClusters(t *testing.T) {
 	})
 }
 
+func TestSignOutsReachTheStandby(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		var fullReads atomic.Int64
+		source := east.observed(func(r *http.Request) {
+			if r.URL.Path == listPath+"/sign-outs" && !r.URL.Query().Has("after") {
+				fullReads.Add(1)
+			}
+		})
+		signOut := func(id string) {
+			_, err := east.api.SignOut(t.Context(), admin.SignOutRequest{Tenant: simcluster.Tenant, Subject: "ann", ID: id, Expires: time.Now().Add(time.Hour)})
+			testkit.Must(t, err)
+		}
+		wantCopied := func(want int) {
+			t.Helper()
+			time.Sleep(2 * revocationInterval)
+			if list, err := west.api.SignOuts(t.Context(), admin.SignOutQuery{Tenant: simcluster.Tenant}); err != nil || len(list.SignOuts) != want {
+				t.Fatalf("sign-outs in the standby: got %+v, %v, want %d", list, err, want)
+			}
+		}
+		signOut("before the mirror")
+		defer west.follow(source).stop()
+		wantCopied(1)
+		fullReads.Store(0)
+		signOut("while it runs")
+		wantCopied(2)
+		if got := fullReads.Load(); got != 0 {
+			t.Errorf("reads of the whole list for a new sign-out: got %d, want 0", got)
+		}
+	})
+}
+
 func TestRevocationsPrecedeRecords(t *testing.T) {
 	withRegions(t, func(t *testing.T, east, west *region) {
 		slow := west.observed(func(r *http.Request) {

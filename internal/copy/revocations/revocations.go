@@ -15,6 +15,8 @@ import (
 type Broker interface {
 	Revocations(ctx context.Context, q admin.RevocationQuery) (admin.RevocationList, error)
 	MergeRevocations(ctx context.Context, entries []admin.Revocation) error
+	SignOuts(ctx context.Context, q admin.SignOutQuery) (admin.SignOutList, error)
+	MergeSignOuts(ctx context.Context, entries []admin.SignOut) error
 }
 
 // Scope selects the lists to copy.
@@ -36,10 +38,12 @@ func ScopeOf(streams []admin.Name, all bool) Scope {
 
 // Select returns a copy of the entries that are in the scope.
 func (s Scope) Select(entries []admin.Revocation) []admin.Revocation {
-	return slices.DeleteFunc(slices.Clone(entries), func(e admin.Revocation) bool {
-		_, named := slices.BinarySearch(s.Tenants, e.Tenant)
-		return e.Tenant == revocation.Certificates || !named && !s.All
-	})
+	return slices.DeleteFunc(slices.Clone(entries), func(e admin.Revocation) bool { return !s.includes(e.Tenant) })
+}
+
+func (s Scope) includes(tenant string) bool {
+	_, named := slices.BinarySearch(s.Tenants, tenant)
+	return tenant != revocation.Certificates && (named || s.All)
 }
 
 // Lists is the result of Read.
@@ -49,6 +53,8 @@ type Lists struct {
 	Revision string
 	// Denied has the tenants of the scope whose lists the credential may not read.
 	Denied []string
+	// SignOuts is the argument of ReadSignOuts.
+	SignOuts []admin.SignOutSummary
 }
 
 // ReadPermission returns the weakest permission that can read a tenant's list.
@@ -62,7 +68,7 @@ func Read(ctx context.Context, from Broker, s Scope) (Lists, error) {
 	} else if err != nil {
 		return Lists{}, fmt.Errorf("read the revocations: %w", err)
 	}
-	lists, seen := Lists{Entries: s.Select(all.Revocations), Revision: all.Revision}, byTenant(all.Revocations)
+	lists, seen := Lists{Entries: s.Select(all.Revocations), Revision: all.Revision, SignOuts: all.SignOuts}, byTenant(all.Revocations)
 	for _, tenant := range s.Tenants {
 		if len(seen[tenant]) > 0 {
 			continue

@@ -1,4 +1,5 @@
-// Package revocation defines a tenant's list of revoked subjects.
+// Package revocation defines a tenant's list of revoked subjects, and its [SignOuts], which revoke single tokens and
+// login sessions.
 //
 // Every change is a merge of entries. Revoking, lifting, expiry, mirroring, restoring and a relay's refresh all use
 // [List.Merge], so entries can arrive late, repeatedly or in any order. One rule then holds: a revocation stays in

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-	"unicode/utf8"
 )
 
 const (
@@ -46,7 +45,7 @@ func (e *Entry) Validate() error {
 		}
 	}
 	switch n := e.normalized(); {
-	case e.Subject == "" || len(e.Subject) > MaxSubjectBytes || !utf8.ValidString(e.Subject):
+	case !isText(e.Subject, MaxSubjectBytes):
 		return fmt.Errorf("subject %.40q: must be 1 to %d bytes of UTF-8", e.Subject, MaxSubjectBytes)
 	case e.RevokedAt.IsZero() || n.LiftedThrough.After(n.RevokedAt):
 		return errors.New("revoked_at is required, and must not precede lifted_through")

@@ -26,6 +26,8 @@ type List struct {
 	active   int
 	bytes    int
 	expiry   time.Time // the earliest Expires; zero if there is none
+
+	signOuts *SignOuts
 }
 
 func (l *List) orEmpty() *List {
@@ -35,8 +37,24 @@ func (l *List) orEmpty() *List {
 	return l
 }
 
-// Revision identifies the list's content, so it is the same wherever the same entries are stored. It is 0 for an empty list.
+// Revision identifies the entries, so it is the same wherever the same ones are stored. It is 0 if there are none.
 func (l *List) Revision() uint64 { return l.orEmpty().revision }
+
+// Version is like Revision, but also changes with each new sign-out.
+func (l *List) Version() uint64 { return l.Revision() + l.SignOuts().Last() }
+
+// SignOuts returns the tenant's sign-outs, which have their own limits. The list's other methods concern its subjects.
+func (l *List) SignOuts() *SignOuts { return l.orEmpty().signOuts }
+
+// WithSignOuts returns the list with other sign-outs.
+func (l *List) WithSignOuts(signOuts *SignOuts) *List {
+	if signOuts == l.SignOuts() {
+		return l
+	}
+	next := *l.orEmpty()
+	next.signOuts = signOuts
+	return &next
+}
 
 // Active returns the number of entries that are not markers.
 func (l *List) Active() int { return l.orEmpty().active }
@@ -176,19 +194,27 @@ type Lists interface {
 	RevocationList(tenant string) *List
 }
 
-// Watch returns a function that reports whether the tenant's current list rejects a credential. The function searches
-// the list only after a change, because brokers call it every second for each subscription.
-func Watch(current Lists, tenant, subject string, issued time.Time) func() bool {
-	var passed atomic.Uint64 // the last revision that did not reject the credential
+// Token has the claims by which a token can be revoked. Only Tenant and Subject are required.
+type Token struct {
+	Tenant, Subject string
+	Issued          time.Time
+	ID, Session     string
+}
+
+// Watch returns a function that reports whether the tenant's current list rejects a token. The function searches the
+// list only after a change, because brokers call it every second for each subscription.
+func Watch(current Lists, t Token) func() bool {
+	var passed atomic.Uint64 // the last Version that did not reject the token
 	return func() bool {
-		l := current.RevocationList(tenant)
-		if l.Revision() == passed.Load() {
+		l := current.RevocationList(t.Tenant)
+		if l.Version() == passed.Load() {
 			return false
 		}
-		if l.Rejects(subject, issued) {
+		signedOut := l.SignOuts().Get(t.Subject, t.ID) != nil || l.SignOuts().Get(t.Subject, t.Session) != nil
+		if signedOut || l.Rejects(t.Subject, t.Issued) {
 			return true
 		}
-		passed.Store(l.Revision())
+		passed.Store(l.Version())
 		return false
 	}
 }

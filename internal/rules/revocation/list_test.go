@@ -185,7 +185,7 @@ func (o *oneList) RevocationList(string) *revocation.List { return o.List }
 
 func TestWatchFollowsTheList(t *testing.T) {
 	lists := &oneList{}
-	revoked := revocation.Watch(lists, "t", "ann", epoch)
+	revoked := revocation.Watch(lists, revocation.Token{Tenant: "t", Subject: "ann", Issued: epoch})
 	ann := lists.Revoke("t", "ann", epoch.Add(revocation.Precision), epoch.Add(time.Second), 0)
 	for _, step := range []struct {
 		entry revocation.Entry

@@ -53,6 +53,24 @@ describeInBrowsers("console on a standalone broker", (launch) => {
     await shows(page, /Sign in/);
   });
 
+  test("revocations and sign-outs", async (t) => {
+    const page = await open(t, browser, broker.link);
+    await go(page, "revocations");
+    await shows(page, /No revocations/);
+    const post = (path, body) => broker.request("POST", path, JSON.stringify({ tenant: "dev", ...body }));
+    await post("revocations", { subject: html });
+    for (const subject of ["ann", "bo"]) {
+      await post("revocations/sign-outs", { subject, id: `session-of-${subject}`, expires: new Date(Date.now() + 900_000) });
+    }
+    await showsColumn(page, "Revoked subjects", "Subject", [html]);
+    await showsColumn(page, "Sign-outs", "Subject", ["bo", "ann"]);
+    await screenshot(page, "revocations");
+    await page.getByLabel("Subject", { exact: true }).fill("ann");
+    await page.keyboard.press("Enter");
+    await showsColumn(page, "Sign-outs", "Token or session", ["session-of-ann"]);
+    await shows(page, /Revoked subjects\s+None/);
+  });
+
   test("stream list with rates, keyboard navigation and themes", async (t) => {
     await broker.create("ticks", { durability: "Memory", shards: 2 });
     const page = await open(t, browser, broker.link);

@@ -36,7 +36,7 @@ func (t *Tracker) Serve(ctx context.Context, l Link, m *wire.RevocationFetch) (*
 	if t.Retain != nil {
 		defer t.Retain(m.TenantID)()
 	}
-	tn := t.update(l, revocation.RelayReport{ID: m.Relay, State: Polling, Source: m.Source}, m.Downstream)
+	tn := t.update(l, revocation.RelayReport{ID: m.Relay, State: Polling, Source: m.Source, SignOuts: m.SignOuts != nil}, m.Downstream)
 	wait := min(m.Target().Wait, MaxWait)
 	if t.Current(m.TenantID).Isolated {
 		wait = min(wait, isolatedWait)
@@ -50,13 +50,16 @@ func (t *Tracker) Serve(ctx context.Context, l Link, m *wire.RevocationFetch) (*
 		tn.noteServed(&s)
 		base := tn.servedList(m.Revision)
 		t.mu.Unlock()
-		switch isNew := m.Initial || m.After != "" || s.List.Revision() != m.Revision || s.Source != m.Source; {
+		isBehind := s.List.Revision() != m.Revision || s.Source != m.Source || lacksSignOuts(&s, m)
+		switch isNew := m.Initial || m.After != "" || isBehind; {
 		case s.Isolated && expired && (s.Pending || !isNew): // the relay tries another upstream
 			return nil, ErrIsolated
 		case s.Pending && expired:
 			return &wire.RevocationPage{Pending: true}, nil
 		case !s.Pending && (isNew || expired):
-			return pageOf(&s, base, m.After), nil
+			page := pageOf(&s, base, m.After)
+			page.SignOuts = signOutPageOf(&s, m)
+			return page, nil
 		}
 		select {
 		case <-changed:

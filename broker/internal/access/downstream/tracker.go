@@ -292,8 +292,8 @@ func (tn *tenant) noteServed(s *Snapshot) {
 	for c := range tn.confirmations {
 		c.sources[s.Source] = true
 	}
-	if tn.servedList(s.List.Revision()) == nil && s.List != nil {
-		tn.served = append(slices.Delete(tn.served, 0, max(len(tn.served)+1-maxServedLists, 0)), s.List)
+	if tn.servedList(s.List.Revision()) == nil && s.List.Revision() != 0 {
+		tn.served = append(slices.Delete(tn.served, 0, max(len(tn.served)+1-maxServedLists, 0)), s.List.WithSignOuts(nil))
 	}
 }
 

@@ -18,6 +18,8 @@ import (
 
 const clockSkew = time.Minute
 
+const hintNoRule = "the token is valid, but no OIDC rule grants it a permission"
+
 // algorithms are the accepted signature algorithms. All are asymmetric.
 var algorithms = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
 
@@ -103,15 +105,17 @@ func (v *Verifier) verify(ctx context.Context, c *Issuer, token string) (*auth.P
 	}
 	subject, err := c.subject(claims)
 	if err != nil {
-		return nil, &auth.Error{Reason: auth.ReasonSubject, Err: err}
+		return nil, &auth.Error{Reason: auth.ReasonSubject, Err: err, Hint: "the token has no usable subject: " + err.Error()}
 	}
 	permissions := c.permissions(claims)
 	if len(permissions) == 0 { // any user of a public issuer could otherwise occupy the tenant's connections
-		return nil, &auth.Error{Reason: auth.ReasonSubject, Err: fmt.Errorf("no rule grants a permission to %q", subject)}
+		return nil, &auth.Error{Reason: auth.ReasonSubject, Err: fmt.Errorf("no rule grants a permission to %q", subject), Hint: hintNoRule}
 	}
 	expires, _ := claims.GetExpirationTime() // the parser has validated the exp claim
 	p := auth.NewPrincipal(subject, c.Tenant, permissions)
 	p.Expires = expires.Time
+	p.TokenID, _ = claims["jti"].(string)
+	p.SessionID, _ = claims["sid"].(string)
 	var revoked func() bool
 	if watch := v.cfg.WatchRevocation; watch != nil {
 		issued, _ := claims.GetIssuedAt() // nil if the claim is missing or invalid
@@ -149,14 +153,14 @@ func classifyError(err error) error {
 	if e := auth.AsUndecided(err); e != nil {
 		return e
 	}
-	reason := auth.ReasonMalformed
+	reason, hint := auth.ReasonMalformed, "" // the parser validates the times only after the signature
 	switch {
 	case errors.Is(err, jwt.ErrTokenSignatureInvalid), errors.Is(err, jwt.ErrTokenUnverifiable):
 		reason = auth.ReasonAlgorithm // not a wrong signature, which findSigner reports as an auth.Error
 	case errors.Is(err, jwt.ErrTokenExpired):
-		reason = auth.ReasonExpired
+		reason, hint = auth.ReasonExpired, "the token has expired"
 	case errors.Is(err, jwt.ErrTokenNotValidYet):
-		reason = auth.ReasonNotYetValid
+		reason, hint = auth.ReasonNotYetValid, "the token is not valid yet"
 	}
-	return &auth.Error{Reason: reason, Err: err}
+	return &auth.Error{Reason: reason, Err: err, Hint: hint}
 }

@@ -80,7 +80,7 @@ func (t Tokens) Verify(ctx context.Context, tenant, token string) (*auth.Princip
 		return nil, err
 	}
 	if c.Tenant != tenant {
-		return nil, &auth.Error{Reason: auth.ReasonTenant, Err: errors.New("the read token is for another tenant")}
+		return nil, &auth.Error{Reason: auth.ReasonTenant, Err: errors.New("the read token is for another tenant"), Hint: "the token is a read token of another tenant"}
 	}
 	p, err := t.Originals.Verify(ctx, tenant, c.Original)
 	if err != nil {

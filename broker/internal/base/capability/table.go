@@ -2,7 +2,7 @@ package capability
 
 import "strings"
 
-// Version is a format version. Up to 9 it equals the version of the catalog's commands.
+// Version is a format version. Up to 10 it equals the version of the catalog's commands.
 type Version int
 
 const (
@@ -12,14 +12,14 @@ const (
 	// compatibility, the first request for one of those features finalizes this version automatically.
 	Implicit Version = 6
 	// Latest is the highest version that this release supports.
-	Latest Version = 9
+	Latest Version = 10
 
 	// testVersion is far above any release, so that no release accepts data that a test build finalized.
 	testVersion Version = 1000
 )
 
 // releases has the first release that supports each format version above Baseline.
-var releases = map[Version]string{5: "0.2.0", 6: "0.2.0", 7: "0.3.0", 8: "0.4.0", 9: "0.5.0"}
+var releases = map[Version]string{5: "0.2.0", 6: "0.2.0", 7: "0.3.0", 8: "0.4.0", 9: "0.5.0", 10: "0.6.0"}
 
 // release describes the releases that support v.
 func (v Version) release() string {
@@ -76,6 +76,7 @@ const (
 	RoleReasons
 	RoleConditions
 	Revocations
+	SignOuts
 	// Test exists only in test builds; see Supported. It is required to create a stream named TestStream.
 	Test
 )
@@ -126,6 +127,7 @@ var table = [...]struct {
 	RoleReasons:       {"failover drills and aborted switches", 9},
 	RoleConditions:    {"preconditions on the role of a stream", 9},
 	Revocations:       {"revoking tokens", 9},
+	SignOuts:          {"revoking single tokens and sessions", 10},
 	Test:              {"the test capability", testVersion},
 }
 

@@ -131,6 +131,11 @@ func TestKeyGrantMintedByTheNodeExample(t *testing.T) {
 	example, _, _ = strings.Cut(example, "```")
 	script := filepath.Join(t.TempDir(), "mint.mjs")
 	testkit.Must(t, os.WriteFile(script, []byte(example), 0o600))
+	module, err := filepath.Abs("../../../../client/js")
+	testkit.Must(t, err)
+	scope := filepath.Join(filepath.Dir(script), "node_modules", "@felix")
+	testkit.Must(t, os.MkdirAll(scope, 0o700))
+	testkit.Must(t, os.Symlink(module, filepath.Join(scope, "client")))
 	node, err := exec.LookPath("node")
 	if err != nil {
 		t.Skip("requires Node.js, which CI installs: run hack/need.sh nodejs")

@@ -156,7 +156,7 @@ func TestEveryMetricTracksItsEvent(t *testing.T) {
 		w.moved[s] = true
 	}
 	for name, scenario := range map[string]func(*testing.T, *metricsTracker){
-		"tokens": tokens, "limits": limits, "publishes": publishes, "disks": diskErrors, "no room": ingressLimits, "tenant limits": tenantLimits,
+		"tokens": tokenResults, "limits": limits, "publishes": publishes, "disks": diskErrors, "no room": ingressLimits, "tenant limits": tenantLimits,
 		"end of the broker": shutdownMetrics, "readers": subscriptionStates, "ends of readers": subscriptionEnds, "bad logs": unreadableLogs, "kubernetes": kubernetes,
 		"consumer groups": consumerGroups, "full memory": fullMemory,
 	} {
@@ -226,7 +226,7 @@ func sign(t *testing.T, key auth.SigningKey, alg string, claims map[string]any) 
 	return text + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(key.Private, []byte(text)))
 }
 
-func tokens(t *testing.T, w *metricsTracker) {
+func tokenResults(t *testing.T, w *metricsTracker) {
 	n := w.start(t)
 	stranger, err := auth.GenerateKey(nil)
 	if err != nil {

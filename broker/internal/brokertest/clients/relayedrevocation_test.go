@@ -26,6 +26,8 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
+const annSession = "laptop"
+
 // relayTree is a simulated upstream with the stream s. Its relays accept the tokens of the user ann, which are signed
 // with a key of their own.
 type relayTree struct {
@@ -49,7 +51,7 @@ func newRelayTree(t *testing.T, c *simcluster.Cluster, core *simcluster.Node) *r
 	testkit.Must(t, err)
 	testkit.Must(t, auth.WriteJWKS(vfs.OS, r.keys, set))
 	r.ann, err = auth.Mint(key, auth.Claims{
-		Subject: "ann", Tenant: simcluster.Tenant, IssuedAt: time.Now(), Expires: time.Now().Add(time.Hour),
+		Subject: "ann", Session: annSession, Tenant: simcluster.Tenant, IssuedAt: time.Now(), Expires: time.Now().Add(time.Hour),
 		Permissions: []string{"stream.subscribe:stream:dev/default/s"},
 	})
 	testkit.Must(t, err)

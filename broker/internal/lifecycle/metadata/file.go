@@ -218,6 +218,14 @@ func (f *File) MergeRevocations(_ context.Context, cmd catalog.MergeRevocations)
 	return f.catalog.MergeRevocations(cmd)
 }
 
+// MergeSignOuts stores and expires sign-outs.
+func (f *File) MergeSignOuts(_ context.Context, cmd catalog.MergeSignOuts) error {
+	if err := f.gate.Require(catalog.Requires(cmd)); err != nil {
+		return err
+	}
+	return f.catalog.MergeSignOuts(cmd)
+}
+
 // NotFound returns the error for a stream that does not exist.
 func NotFound(name catalog.Name) error {
 	return fmt.Errorf("broker: %s: %w", name.Describe(), catalog.ErrNotFound)

@@ -223,6 +223,12 @@ func (s *Raft) MergeRevocations(ctx context.Context, cmd catalog.MergeRevocation
 	return err
 }
 
+// MergeSignOuts stores and expires sign-outs.
+func (s *Raft) MergeSignOuts(ctx context.Context, cmd catalog.MergeSignOuts) error {
+	_, err := s.propose(ctx, cmd)
+	return err
+}
+
 // proposeAssignment proposes the command that cmd builds from the current cluster view. It tries up to three times if
 // the catalog rejects the shard assignment, as after a membership change.
 func (s *Raft) proposeAssignment(ctx context.Context, cmd func(placement.View) catalog.Command) (r catalog.Result, err error) {

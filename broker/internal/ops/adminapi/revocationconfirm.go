@@ -50,8 +50,12 @@ func (r *Revocations) Register() {
 	})
 }
 
+func appliesRevocations(r revocation.RelayReport) bool { return r.State == downstream.Confirmed }
+
+func appliesSignOuts(r revocation.RelayReport) bool { return appliesRevocations(r) && r.SignOuts }
+
 // confirm returns the brokers and relays that do not confirm in time that they have the tenant's list in st.
-func (r *Revocations) confirm(ctx context.Context, st *catalog.State, tenant string) []admin.Unconfirmed {
+func (r *Revocations) confirm(ctx context.Context, st *catalog.State, tenant string, applies func(revocation.RelayReport) bool) []admin.Unconfirmed {
 	ctx, cancel := context.WithTimeout(ctx, peerConfirmTimeout)
 	defer cancel()
 	brokers := st.Brokers()
@@ -74,9 +78,10 @@ func (r *Revocations) confirm(ctx context.Context, st *catalog.State, tenant str
 			all = append(all, admin.Unconfirmed{Kind: "broker", Name: brokers[i].NodeID, Reason: err.Error()})
 		}
 	}
+	allResponded := len(all) == 0
 	for _, relay := range downstream.Combine(slices.Concat(relays...)) { // a relay polls only one of its brokers
-		if relay.State != downstream.Confirmed {
-			all = append(all, unconfirmedRelay(relay))
+		if !applies(relay) {
+			all = append(all, unconfirmedRelay(relay, allResponded))
 		}
 	}
 	slices.SortStableFunc(all, func(a, b admin.Unconfirmed) int {
@@ -85,15 +90,21 @@ func (r *Revocations) confirm(ctx context.Context, st *catalog.State, tenant str
 	return all
 }
 
-func unconfirmedRelay(r revocation.RelayReport) admin.Unconfirmed {
-	reason := "did not confirm in time"
+// unconfirmedRelay explains a relay's state. Unless all brokers have responded, a silent relay may poll one of the others.
+func unconfirmedRelay(r revocation.RelayReport, allResponded bool) admin.Unconfirmed {
+	reason, ignores := "did not confirm in time", true
 	switch r.State {
+	case downstream.Confirmed:
+		reason = "ignores sign-outs; upgrade it and the relays above it to 0.6.0 or later"
 	case downstream.Omitted:
 		return admin.Unconfirmed{Kind: "relay", Name: "(others)", Reason: "too many relays are connected to check them all"}
 	case downstream.Denied:
 		reason = "may not fetch the list; give it a valid upstream token that can read every stream of the tenant"
 	case downstream.Silent:
 		reason = "does not fetch the list; upgrade it, and allow its upstream token to read every stream of the tenant"
+		ignores = allResponded
+	default:
+		ignores = false
 	}
-	return admin.Unconfirmed{Kind: "relay", Name: cmp.Or(r.ID, r.Host), Reason: "the relay at " + r.Host + " " + reason}
+	return admin.Unconfirmed{Kind: "relay", Name: cmp.Or(r.ID, r.Host), Reason: "the relay at " + r.Host + " " + reason, Ignores: ignores}
 }

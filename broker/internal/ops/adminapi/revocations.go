@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,6 +29,7 @@ type RevocationStore interface {
 	// LatestState returns a catalog that includes every change committed before the call.
 	LatestState(context.Context) (*catalog.State, error)
 	MergeRevocations(context.Context, catalog.MergeRevocations) error
+	MergeSignOuts(context.Context, catalog.MergeSignOuts) error
 }
 
 // Revocations implements admin.Config.Revocations.
@@ -59,7 +61,7 @@ func (r *Revocations) Incomplete() bool {
 // Catalog implements admin.Config.Revocations.
 func (r *Revocations) Catalog(ctx context.Context) (*catalog.State, error) {
 	if r.Loading() {
-		return nil, unavailableError("the broker is starting and has not loaded its catalog yet")
+		return nil, errLoading()
 	}
 	st, err := r.Store.LatestState(ctx)
 	return st, adminError(err)
@@ -71,8 +73,7 @@ func (r *Revocations) Revoke(ctx context.Context, by revocation.Author, req admi
 	case req.Keep < 0:
 		return admin.RevocationResult{}, invalidRevocation("keep must not be negative")
 	case strings.HasPrefix(req.Subject, serviceAccountPrefix) && !r.ServiceAccountsByOIDC:
-		return admin.RevocationResult{}, invalidRevocation(
-			"Kubernetes decides the access of a ServiceAccount, so it cannot be revoked here: remove its RoleBindings, or delete the ServiceAccount")
+		return admin.RevocationResult{}, errServiceAccount()
 	}
 	return r.change(ctx, by, req.Tenant, req.Subject, func(list *revocation.List, now time.Time) ([]revocation.Entry, error) {
 		cutoff := req.Cutoff
@@ -115,14 +116,12 @@ func (r *Revocations) change(ctx context.Context, by revocation.Author, tenant, 
 		return result, err
 	}
 	if st, err = r.Catalog(ctx); err != nil {
-		return result, &admin.Error{
-			Code: admin.CodeNoLeader, Retry: admin.RetryOutcomeUnknown, Message: "the change is stored, but could not be confirmed; repeat the request",
-		}
+		return result, errStoredButUnconfirmed()
 	}
 	if e := st.Revocations(tenant).Get(subject); e != nil {
 		result.Revocation = admin.Revocation(*e)
 	}
-	result.Unconfirmed = r.confirm(ctx, st, tenant)
+	result.Unconfirmed = r.confirm(ctx, st, tenant, appliesRevocations)
 	return result, nil
 }
 
@@ -160,9 +159,21 @@ func (r *Revocations) Expire(ctx context.Context) error {
 	for _, list := range r.Store.State().RevocationLists() {
 		markers = append(markers, list.Expired(r.Clock)...)
 	}
-	return r.merge(ctx, revocation.Author{}, markers)
+	return errors.Join(r.merge(ctx, revocation.Author{}, markers), r.expireSignOuts(ctx))
 }
 
 func invalidRevocation(message string) error {
 	return &admin.Error{Code: admin.CodeInvalidRequest, Retry: admin.RetryFatal, Message: message}
+}
+
+func errLoading() error {
+	return unavailableError("the broker is starting and has not loaded its catalog yet")
+}
+
+func errServiceAccount() error {
+	return invalidRevocation("Kubernetes decides the access of a ServiceAccount, so it cannot be revoked here: remove its RoleBindings, or delete the ServiceAccount")
+}
+
+func errStoredButUnconfirmed() error {
+	return &admin.Error{Code: admin.CodeNoLeader, Retry: admin.RetryOutcomeUnknown, Message: "the change is stored, but could not be confirmed; repeat the request"}
 }

@@ -18,6 +18,10 @@ type memoryCatalog struct{ *catalog.Catalog }
 
 func (c memoryCatalog) LatestState(context.Context) (*catalog.State, error) { return c.State(), nil }
 
+func (c memoryCatalog) MergeSignOuts(_ context.Context, cmd catalog.MergeSignOuts) error {
+	return c.Catalog.MergeSignOuts(cmd)
+}
+
 func (c memoryCatalog) MergeRevocations(_ context.Context, cmd catalog.MergeRevocations) error {
 	return c.Catalog.MergeRevocations(cmd)
 }

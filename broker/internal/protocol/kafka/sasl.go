@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/wire"
@@ -141,7 +142,11 @@ func (c *conn) useCredentials(creds credentials) error {
 	case e.Reason == wire.ReasonRevoked:
 		return errors.New(e.Message)
 	case e.Code == wire.CodeUnauthenticated:
-		return errors.New("the token is not valid for tenant " + creds.tenant)
+		message := "the token is not valid for tenant " + creds.tenant
+		if rejected, ok := errors.AsType[*auth.Error](e.Err); ok {
+			message = rejected.WithHint(message)
+		}
+		return errors.New(message)
 	case e.Code == wire.CodeForbidden:
 		return errors.New(e.Message)
 	default:

@@ -5,6 +5,7 @@ import { cachePage, cachesPage } from "./caches.js";
 import { h, update } from "./dom.js";
 import { groupPage } from "./group.js";
 import { groupsPage } from "./groups.js";
+import { revocationsPage } from "./revocations.js";
 import { session, signIn, signOut, takeLinkToken, token } from "./session.js";
 import { signInPage } from "./signin.js";
 import { streamPage } from "./stream.js";
@@ -19,6 +20,7 @@ const sections = [
   { id: "groups", title: "Groups", page: groupsPage },
   { id: "brokers", title: "Brokers", page: brokersPage },
   { id: "caches", title: "Caches", page: cachesPage },
+  { id: "revocations", title: "Revocations", page: revocationsPage },
 ];
 
 const nav = h("nav");

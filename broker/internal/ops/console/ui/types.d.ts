@@ -87,6 +87,28 @@ export interface DeadLetter {
   record?: Omit<StreamRecord, "shard" | "offset">;
 }
 
+export interface Revocation {
+  tenant: string;
+  subject: string;
+  cutoff: string;
+  revoked_at: string;
+  expires?: string;
+}
+
+export interface RevocationList {
+  revocations: Revocation[];
+  next?: string;
+  sign_outs?: { tenant: string; count: number }[];
+}
+
+export interface SignOut {
+  tenant: string;
+  subject: string;
+  id: string;
+  revoked_at: string;
+  expires: string;
+}
+
 export interface GroupList {
   groups: ConsumerGroup[] | null;
   unreachable?: string[];
