@@ -53,28 +53,31 @@ type RevocationChange struct {
 	wait   time.Duration // until new tokens are accepted, if the cutoff is "now"
 }
 
-// subjectFlag rejects a repetition, which would otherwise leave the first subject unchanged without a message.
-type subjectFlag struct{ value *string }
+// singleFlag rejects a repetition, which would otherwise leave the first value's tokens valid without a message.
+type singleFlag struct {
+	name  string
+	value *string
+}
 
 // String implements pflag.Value.
-func (f subjectFlag) String() string { return *f.value }
+func (f singleFlag) String() string { return *f.value }
 
 // Type implements pflag.Value.
-func (subjectFlag) Type() string { return "string" }
+func (singleFlag) Type() string { return "string" }
 
 // Set implements pflag.Value.
-func (f subjectFlag) Set(subject string) error {
+func (f singleFlag) Set(value string) error {
 	if *f.value != "" {
-		return errors.New("the command takes one value; run it once for each")
+		return fmt.Errorf("the command takes one %s; run it once for each", f.name)
 	}
-	*f.value = subject
+	*f.value = value
 	return nil
 }
 
 // NewRevoke returns a revocation, and adds its flags to f.
 func NewRevoke(f *pflag.FlagSet) *RevocationChange {
 	c := &RevocationChange{flags: f}
-	f.Var(subjectFlag{&c.Subject}, "subject", "subject whose tokens to reject, without the tenant (required)")
+	f.Var(singleFlag{"subject", &c.Subject}, "subject", "subject whose tokens to reject, without the tenant (required)")
 	f.StringVar(&c.before, "before", "", `reject tokens issued before this RFC 3339 time, or more than this duration ago; "now" lets the subject sign in again at once, and "forever" bans it (default one minute from now)`)
 	f.DurationVar(&c.keep, "keep", 0, "end the revocation after this time, which must exceed the tokens' lifetime (default until it is lifted)")
 	return c
@@ -83,7 +86,7 @@ func NewRevoke(f *pflag.FlagSet) *RevocationChange {
 // NewLift returns the lift of a revocation, and adds its flags to f.
 func NewLift(f *pflag.FlagSet) *RevocationChange {
 	c := &RevocationChange{flags: f, lift: true}
-	f.Var(subjectFlag{&c.Subject}, "subject", "subject whose tokens to accept again (required)")
+	f.Var(singleFlag{"subject", &c.Subject}, "subject", "subject whose tokens to accept again (required)")
 	return c
 }
 

@@ -36,8 +36,8 @@ type SignOut struct {
 // NewSignOut returns a sign-out, and adds its flags to f.
 func NewSignOut(f *pflag.FlagSet) *SignOut {
 	s := &SignOut{}
-	f.Var(subjectFlag{&s.Subject}, "subject", "subject of the tokens, without the tenant")
-	f.Var(subjectFlag{&s.ID}, "id", "jti claim of the token, or sid claim of the session")
+	f.Var(singleFlag{"subject", &s.Subject}, "subject", "subject of the tokens, without the tenant")
+	f.Var(singleFlag{"ID", &s.ID}, "id", "jti claim of the token, or sid claim of the session")
 	f.DurationVar(&s.keep, "keep", 0, "time until the last of the tokens expires, such as their lifetime")
 	return s
 }
