@@ -20,8 +20,12 @@ type TableConfig struct {
 	Keys KeyFilter
 	// Interval, if set, limits the updates of each key to about one in each such period. It is at most an hour.
 	Interval time.Duration
-	// MaxBytes limits the sum of the keys, the values and 64 bytes for each key. A table that exceeds it ends with the code
-	// limit_exceeded. During a rebuild, the limit applies to the old and the new values separately. Defaults to 256 MiB.
+	// FollowRetention deletes a key a few seconds after retention or a trim has removed its last record, so that the table
+	// equals a new one. The table then requests the oldest offset of each shard every 2 s.
+	FollowRetention bool
+	// MaxBytes limits the sum of the keys, the values and 64 bytes for each key, or 128 with FollowRetention. A table that
+	// exceeds it ends with the code limit_exceeded. During a rebuild, the limit applies to the old and the new values
+	// separately. Defaults to 256 MiB.
 	MaxBytes int64
 	// OnChange, if set, is called for each key of the first load, and then whenever a key's value has changed. Calls do
 	// not overlap, and can begin before OpenTable returns. A slow callback skips intermediate values. It can call the
@@ -42,7 +46,8 @@ type TableChange struct {
 //
 // A table resumes after any interruption. If it may have missed a change, or if the stream was recreated or restored, it
 // loads all values again and then applies the differences. Until then it keeps the old values, and Synced is false. The
-// same applies while the stream is deleted. Keys whose records retention has removed remain until such a rebuild.
+// same applies while the stream is deleted. Without TableConfig.FollowRetention, keys whose records retention has removed
+// remain until such a rebuild.
 type Table struct {
 	client   *Client
 	stream   Stream

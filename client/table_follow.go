@@ -4,44 +4,77 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
+	"felix.dev/felix/internal/rules/shardplan"
 )
 
-// tableRowBytes estimates the memory of a table's entry, without its key and value.
+// tableRowBytes estimates the memory of a table's entry, without its key and value. An origin takes as much again.
 const tableRowBytes = 64
 
 var errTableGap = errors.New("records were removed or lost before the table read them")
 
+// tableRecord is a key's new value, or its deletion.
+type tableRecord struct {
+	key, value string
+	deleted    bool
+	origin     recordOrigin
+}
+
+type recordOrigin struct {
+	shard  uint32
+	offset uint64
+}
+
 // tableRows is a set of keys and values. The zero value is empty.
 type tableRows struct {
-	values map[string]string
-	bytes  int64
+	values  map[string]string
+	origins map[string]recordOrigin // by key; nil without TableConfig.FollowRetention
+	bytes   int64
+}
+
+func newTableRows(cfg *TableConfig) *tableRows {
+	r := &tableRows{values: map[string]string{}}
+	if cfg.FollowRetention {
+		r.origins = map[string]recordOrigin{}
+	}
+	return r
+}
+
+func (r *tableRows) size(key, value string) int64 {
+	if r.origins != nil {
+		return int64(2*tableRowBytes + len(key) + len(value))
+	}
+	return int64(tableRowBytes + len(key) + len(value))
 }
 
 // apply stores or deletes a value, and reports whether that changed anything. It returns false for fits, and changes
 // nothing, if the rows would exceed maxBytes.
-func (r *tableRows) apply(key, value string, deleted bool, maxBytes int64) (changed, fits bool) {
+func (r *tableRows) apply(record tableRecord, maxBytes int64) (changed, fits bool) {
+	key := record.key
 	old, had := r.values[key]
 	bytes := r.bytes
 	if had {
-		bytes -= int64(tableRowBytes + len(key) + len(old))
+		bytes -= r.size(key, old)
 	}
-	added := int64(tableRowBytes + len(key) + len(value))
-	switch {
-	case deleted:
+	if record.deleted {
 		delete(r.values, key)
+		delete(r.origins, key)
 		r.bytes = bytes
 		return had, true
-	case bytes+added > maxBytes:
-		return false, false
-	case r.values == nil:
-		r.values = map[string]string{}
 	}
-	r.values[key], r.bytes = value, bytes+added
-	return !had || old != value, true
+	bytes += r.size(key, record.value)
+	if bytes > maxBytes {
+		return false, false
+	}
+	r.values[key], r.bytes = record.value, bytes
+	if r.origins != nil {
+		r.origins[key] = record.origin
+	}
+	return !had || old != record.value, true
 }
 
 // tableFeed is one subscription of a Table, which begins with a load of all values.
@@ -51,10 +84,17 @@ type tableFeed struct {
 	ctx   context.Context // ends with the table, or at a gap
 	stop  context.CancelCauseFunc
 	load  *tableRows // the values that will replace the table's, or nil once they have
+	// held has the values that arrived after an interruption, and that another shard may have replaced or deleted. They
+	// become visible when the table is synced again.
+	held *tableRows
+
+	poller   sync.WaitGroup // pollRetention
+	removals chan *removal
+	removal  *removal // the removal that is not yet due, or nil
 }
 
 func (t *Table) subscribe(ctx context.Context) (_ *tableFeed, err error) {
-	f := &tableFeed{table: t, load: &tableRows{}}
+	f := &tableFeed{table: t, load: newTableRows(&t.cfg), held: newTableRows(&t.cfg), removals: make(chan *removal)}
 	f.ctx, f.stop = context.WithCancelCause(t.lifetime)
 	var opened atomic.Bool
 	var retried atomic.Pointer[error]
@@ -83,6 +123,7 @@ func (t *Table) subscribe(ctx context.Context) (_ *tableFeed, err error) {
 
 func (f *tableFeed) close() {
 	f.stop(ErrClosed)
+	f.poller.Wait()
 	_ = f.sub.Close() // StreamSubscription.Close always returns nil
 }
 
@@ -114,12 +155,13 @@ func (t *Table) run(f *tableFeed) {
 
 // follow applies events until the feed ends.
 func (f *tableFeed) follow() error {
+	if f.table.cfg.FollowRetention {
+		f.poller.Go(f.pollRetention)
+	}
 	for {
-		batch, err := f.sub.NextBatch(f.ctx)
-		for i := 0; err == nil && i < len(batch.Events) && f.ctx.Err() == nil; i++ {
-			if e := &batch.Events[i]; e.Metadata.Keyed {
-				err = f.apply(string(e.Metadata.Key), string(e.Payload), e.Metadata.Tombstone())
-			}
+		batch, err := f.nextBatch()
+		if err == nil {
+			f.applyBatch(batch)
 		}
 		if f.ctx.Err() != nil {
 			return context.Cause(f.ctx)
@@ -130,36 +172,86 @@ func (f *tableFeed) follow() error {
 	}
 }
 
-func (f *tableFeed) apply(key, value string, deleted bool) error {
-	t := f.table
-	var changed, fits bool
-	if f.load != nil {
-		if old := t.rows.values[key]; old == value {
-			value = old // share its memory
+func (f *tableFeed) applyBatch(batch ShardBatch) {
+	var holdBelow uint64
+	if f.load == nil && !f.table.synced {
+		holdBelow = f.sub.replaceableBelow(batch.Shard)
+	}
+	for i := 0; i < len(batch.Events) && f.ctx.Err() == nil; i++ {
+		e := &batch.Events[i]
+		if !e.Metadata.Keyed {
+			continue
 		}
-		_, fits = f.load.apply(key, value, deleted, t.cfg.MaxBytes)
-	} else {
-		t.mu.Lock()
-		changed, fits = t.rows.apply(key, value, deleted, t.cfg.MaxBytes)
-		t.mu.Unlock()
+		record := tableRecord{string(e.Metadata.Key), string(e.Payload), e.Metadata.Tombstone(), recordOrigin{batch.Shard, e.Offset}}
+		switch {
+		case f.load != nil:
+			if old := f.table.rows.values[record.key]; old == record.value {
+				record.value = old // share its memory
+			}
+			f.store(f.load, record)
+		case e.Offset < holdBelow && !record.deleted:
+			f.store(f.held, record)
+		default:
+			f.store(f.held, tableRecord{key: record.key, deleted: true})
+			f.show(record)
+		}
 	}
+}
+
+// replaceableBelow returns the offset below which a shard's stored records can have successors in other shards.
+func (a *StreamSubscription) replaceableBelow(shard uint32) uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	l := a.plan.Layout()
+	if l.Placement().Spread() {
+		return shardplan.Open
+	}
+	return l.LastTail(shard)
+}
+
+// store applies a record to rows, and reports whether they have changed. It ends the feed if they exceed their limit.
+func (f *tableFeed) store(rows *tableRows, record tableRecord) bool {
+	t := f.table
+	changed, fits := rows.apply(record, t.cfg.MaxBytes)
 	if !fits {
-		return &Error{Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Message: fmt.Sprintf(
-			"the table of stream %s exceeds %d bytes; select fewer keys or raise MaxBytes", t.stream, t.cfg.MaxBytes)}
+		f.stop(&Error{Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Message: fmt.Sprintf(
+			"the table of stream %s exceeds %d bytes; select fewer keys or raise MaxBytes", t.stream, t.cfg.MaxBytes)})
 	}
+	return changed
+}
+
+// show applies a record to the visible values, and reports the change.
+func (f *tableFeed) show(record tableRecord) {
+	t := f.table
+	t.mu.Lock()
+	changed := f.store(&t.rows, record)
+	t.mu.Unlock()
 	if changed {
-		t.report(key, value, deleted)
+		t.report(record.key, record.value, record.deleted)
 	}
-	return nil
 }
 
 // syncChanged runs on the table's goroutine, between two batches.
 func (f *tableFeed) syncChanged(synced bool) {
-	if synced = synced && f.ctx.Err() == nil; synced && f.load != nil {
+	if synced && f.ctx.Err() == nil {
+		f.showLoaded()
+	}
+	f.table.setSynced(synced && f.ctx.Err() == nil)
+}
+
+// showLoaded makes the values visible that were waiting for the table to be synced.
+func (f *tableFeed) showLoaded() {
+	if f.load != nil {
 		f.table.replace(*f.load)
 		f.load = nil
 	}
-	f.table.setSynced(synced)
+	held := f.held
+	f.held = newTableRows(&f.table.cfg)
+	for key, value := range held.values {
+		if f.ctx.Err() == nil {
+			f.show(tableRecord{key: key, value: value, origin: held.origins[key]})
+		}
+	}
 }
 
 // replace adopts the result of a load, and reports how it differs from the old values.

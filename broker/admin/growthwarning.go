@@ -5,6 +5,10 @@ import (
 	"felix.dev/felix/internal/rules/shardplan"
 )
 
+// staleKafkaValuesWarning applies whether or not Kafka clients use the stream yet, because the former values stay.
+const staleKafkaValuesWarning = "a Kafka consumer that reads this stream from the start, as after a restart, can end with a moved key's " +
+	"replaced or deleted value, because it does not merge partitions; if Kafka consumers load current values, copy the records to a new stream"
+
 // growthWarnings returns the warnings of an update that adds shards.
 func growthWarnings(before, updated *Stream) (warnings []string) {
 	if before.Spec.Shards == 0 || updated.Spec.Shards <= before.Spec.Shards {
@@ -12,6 +16,9 @@ func growthWarnings(before, updated *Stream) (warnings []string) {
 	}
 	if updated.Spec.Compaction.Enabled && updated.Spec.Retention.MaxBytes > 0 {
 		warnings = append(warnings, "each moved key leaves a value in its former shard, so the size limit must fit another copy of all current values")
+	}
+	if updated.Spec.Compaction.Enabled || updated.Spec.Retention.Compact {
+		warnings = append(warnings, staleKafkaValuesWarning)
 	}
 	return append(warnings, hashWarnings(updated)...)
 }

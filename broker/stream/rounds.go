@@ -54,6 +54,17 @@ func (s *Subscription) Synced() bool {
 	return s.next.Load() >= s.liveOffset
 }
 
+// HasSentChanges reports whether a subscription with LatestPerKey has sent each selected key's last record below end, or
+// a later one. A filtered subscription can have done so although its cursor is lower.
+func (s *Subscription) HasSentChanges(end uint64) bool {
+	next := s.next.Load()
+	if next >= end {
+		return true
+	}
+	viewIsCurrent := s.shard.Mark() >= end && s.rounds.view.reader.wakes.Load() == 0
+	return viewIsCurrent && s.rounds.backlog(next) == 0
+}
+
 // joinRounds sets up a subscription with LatestPerKey. Its first round is in progress.
 func (s *Subscription) joinRounds() {
 	shard := s.shard

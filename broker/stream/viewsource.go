@@ -121,6 +121,23 @@ func (s *Shard) roundEnd(end uint64) uint64 {
 	return end
 }
 
+// KnownBounds returns the shard's bounds without a read or a request, so End can include control records. A fed shard
+// reports the last bounds of its source, which checkSource renews while the shard has views.
+func (s *Shard) KnownBounds() Bounds {
+	b := Bounds{Oldest: s.searchFloor()}
+	b.End = s.Mark()
+	history, _ := s.store.history()
+	if source, ok := history.(interface{ KnownBounds() Bounds }); ok {
+		at := source.KnownBounds()
+		b.Oldest = max(b.Oldest, at.Oldest)
+		if at.End > at.Oldest { // otherwise End can follow control records, which a fed shard never reaches
+			b.End = max(b.End, at.End)
+		}
+	}
+	b.Mark = b.End
+	return b
+}
+
 // endLatestPerKey ends the subscriptions with LatestPerKey whose cursor is at or after an offset.
 func (s *Shard) endLatestPerKey(from uint64) {
 	var ended []*Subscription

@@ -147,6 +147,10 @@ paths:
           in: query
           description: The least time between two rounds of a shard's changes. Requires latest_per_key.
           schema: {type: string, example: 250ms}
+        - name: follow_retention
+          in: query
+          description: Sends an oldest event, with a shard and an offset, when retention has removed the records below that offset. Requires latest_per_key and format=json.
+          schema: {type: boolean, default: false}
         - $ref: "#/components/parameters/LastEventIDQuery"
         - $ref: "#/components/parameters/LastEventID"
       responses:

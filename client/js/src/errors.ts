@@ -46,6 +46,9 @@ export function latestUnsupported(): FelixError {
 
 /** @internal Replaces an older broker's rejection of the parameters of latestPerKey, which names no remedy. */
 export function explainUnsupported(error: Error): Error {
+  if (error.message.startsWith('unknown query parameter "follow_retention"')) {
+    return clientError("unsupported", "fatal", "the broker does not support followRetention; upgrade it to 0.6.0, or omit the option");
+  }
   return /^unknown query parameter "(latest_per_key|interval)"/.test(error.message) ? latestUnsupported() : error;
 }
 

@@ -53,8 +53,25 @@ export class Rows {
     if (!record.keyBytes) {
       return;
     }
-    const key = rowKey(record.keyBytes);
-    const row = record.tombstone ? undefined : Object.freeze(record);
+    this.#stageRow(rowKey(record.keyBytes), record.tombstone ? undefined : Object.freeze(record));
+  }
+
+  /** Stages the deletion of the keys whose records are below a shard's oldest offset. */
+  stageRemoval(oldest: Pick<StreamRecord, "shard" | "offset">): void {
+    const isRemoved = (row: StreamRecord | undefined): boolean => row?.shard === oldest.shard && row.offset < oldest.offset;
+    for (const [key, row] of this.#staged) {
+      if (isRemoved(row)) {
+        this.#stageRow(key, undefined);
+      }
+    }
+    for (const [key, row] of this.visible) {
+      if (isRemoved(row) && !this.#staged.has(key)) {
+        this.#stageRow(key, undefined);
+      }
+    }
+  }
+
+  #stageRow(key: string, row: StreamRecord | undefined): void {
     this.bytes += sizeOf(row) - sizeOf((this.#staged.has(key) ? this.#staged : this.visible).get(key));
     if (row || this.visible.has(key)) {
       this.#staged.set(key, row);

@@ -47,6 +47,8 @@ export interface SyncedOptions extends SubscribeOptions {
 export interface TableOptions extends KeyFilter {
   /** The minimum milliseconds between two rounds of changes, up to an hour. Defaults to 0. */
   interval?: number | undefined;
+  /** Deletes a key a few seconds after retention has removed its last record, so that the table equals a new one. */
+  followRetention?: boolean | undefined;
   /** The size at which the table fails. Each key counts as its record's bytes plus 512. Defaults to 64 MiB. */
   maxBytes?: number | undefined;
   /** Bytes that the broker may send ahead of the table. Defaults to 65,536. */
@@ -67,7 +69,7 @@ export interface PublishOptions {
   signal?: AbortSignal | undefined;
 }
 
-type AnyOptions = Partial<Omit<LatestOptions, "last"> & SyncedOptions>;
+type AnyOptions = Partial<Omit<LatestOptions, "last"> & SyncedOptions & Pick<TableOptions, "followRetention">>;
 
 /** The broker cannot replace a record that it has sent, so a slow loop's values are as old as its buffer is long. */
 const LATEST_BUFFER_BYTES = 16_384;
@@ -76,7 +78,7 @@ const TABLE_BUFFER_BYTES = 65_536;
 const MAX_INTERVAL_MS = 3_600_000;
 
 /** Validates a subscription's options, and returns its query string. */
-function eventsQuery({ key, keyPrefix, shard, from, since, last, latestPerKey, interval }: AnyOptions): string {
+function eventsQuery({ key, keyPrefix, shard, from, since, last, latestPerKey, interval, followRetention }: AnyOptions): string {
   if ((key ?? keyPrefix) !== undefined && [key ?? [], keyPrefix ?? []].flat().length === 0) {
     throw new RangeError("the key filter is empty; omit key and keyPrefix to receive all records");
   }
@@ -88,7 +90,7 @@ function eventsQuery({ key, keyPrefix, shard, from, since, last, latestPerKey, i
   }
   const start = { from: from?.toString(), since: since?.toISOString(), last: last?.toString() };
   const rounds = { latest_per_key: latestPerKey ? "true" : undefined, interval: interval ? `${interval}ms` : undefined };
-  return query({ format: "json", key, key_prefix: keyPrefix, shard: shard?.toString(), ...start, ...rounds });
+  return query({ format: "json", key, key_prefix: keyPrefix, shard: shard?.toString(), ...start, ...rounds, follow_retention: followRetention ? "true" : undefined });
 }
 
 /** Unlike crypto.randomUUID, this also works in pages that were loaded without TLS. */
@@ -145,7 +147,7 @@ export class Stream {
 
   /** Opens a map of each matching key's current record, which follows the stream until it is closed. */
   table(options: TableOptions = {}): Table {
-    checkOptions(options, "key keyPrefix interval maxBytes bufferBytes signal");
+    checkOptions(options, "key keyPrefix interval followRetention maxBytes bufferBytes signal");
     const { maxBytes, bufferBytes = TABLE_BUFFER_BYTES, signal } = options;
     return new Table(this.#connection, `${this.#path}/events${eventsQuery({ ...options, latestPerKey: true })}`, { bufferBytes, signal }, maxBytes);
   }

@@ -18,7 +18,7 @@ export interface TableSnapshot {
   readonly lastError: Error | undefined;
 }
 
-type TableEvent = LatestEvent | { type: "start" | "interrupted" | "suspect" | "failure"; data: unknown };
+type TableEvent = LatestEvent | { type: "start" | "oldest" | "interrupted" | "suspect" | "failure"; data: unknown };
 type Listener = (changes: readonly TableChange[]) => void;
 
 /** How long a table that resumes waits for all shards, before it shows the changes of those that are available. */
@@ -30,6 +30,7 @@ const decode: Decoder<TableEvent> = (type, data) => {
   switch (type) {
     case "start":
       return decodeLatest(type, data) ?? { type, data };
+    case "oldest":
     case "interrupted":
     case "suspect":
     case "failure":
@@ -178,6 +179,9 @@ export class Table implements Iterable<[string, StreamRecord]> {
           this.#rows.abandon();
           throw clientError("table_full", "fatal", `the table exceeds ${this.#maxBytes} bytes; select fewer keys or raise maxBytes`);
         }
+        break;
+      case "oldest":
+        this.#rows.stageRemoval(event.data as Pick<StreamRecord, "shard" | "offset">);
         break;
       case "start":
         this.#shards = (event.data as { shards?: number }).shards;

@@ -36,6 +36,8 @@ export interface SyncedOptions extends SubscribeOptions {
 export interface TableOptions extends KeyFilter {
     /** The minimum milliseconds between two rounds of changes, up to an hour. Defaults to 0. */
     interval?: number | undefined;
+    /** Deletes a key a few seconds after retention has removed its last record, so that the table equals a new one. */
+    followRetention?: boolean | undefined;
     /** The size at which the table fails. Each key counts as its record's bytes plus 512. Defaults to 64 MiB. */
     maxBytes?: number | undefined;
     /** Bytes that the broker may send ahead of the table. Defaults to 65,536. */

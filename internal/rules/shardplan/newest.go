@@ -19,11 +19,32 @@ func (l Layout) ReordersKeys() bool {
 
 // Newest lets a reader of several shards discard the records that arrive after a newer one of their key. The zero value
 // has seen no record. It is not safe for concurrent use.
-type Newest struct{ keys map[[2]uint64]newestRecord }
+type Newest struct {
+	// Surveyed, if set, has records that count as seen. Each of them is still admitted unless its key has a newer one.
+	Surveyed *Survey
+	keys     map[keyID]newestRecord
+}
+
+// keyID is a hash of a key that is too long to collide.
+type keyID [2]uint64
+
+func idOf(key []byte) keyID {
+	return keyID{maphash.Bytes(newestSeeds[0], key), maphash.Bytes(newestSeeds[1], key)}
+}
 
 type newestRecord struct {
-	rank  wire.Rank
-	shard uint32
+	rank   wire.Rank
+	offset uint64
+	shard  uint32
+}
+
+// after reports whether r replaces a record of its key that arrived earlier. If so, it returns the record to remember.
+func (r newestRecord) after(old newestRecord) (_ newestRecord, replaces bool) {
+	if r.shard == old.shard {
+		r.rank = max(r.rank, old.rank)
+		return r, true
+	}
+	return r, r.rank > old.rank || r.rank == old.rank && r.shard > old.shard
 }
 
 // Admit reports whether a record is the newest of its key so far, and if so remembers it. The records of a shard must
@@ -32,18 +53,24 @@ func (n *Newest) Admit(l *Layout, shard uint32, offset uint64, r *wire.Attribute
 	if !r.Keyed {
 		return true
 	}
-	id := [2]uint64{maphash.Bytes(newestSeeds[0], r.Key), maphash.Bytes(newestSeeds[1], r.Key)}
-	rank := ticketOf(l, shard, offset, r).rank
+	id, record := idOf(r.Key), newestRecord{ticketOf(l, shard, offset, r).rank, offset, shard}
 	old, seen := n.keys[id]
-	switch {
-	case seen && old.shard == shard:
-		rank = max(rank, old.rank)
-	case seen && (rank < old.rank || rank == old.rank && shard < old.shard):
-		return false
-	case n.keys == nil:
-		n.keys = map[[2]uint64]newestRecord{}
+	if !seen && n.Surveyed != nil {
+		old, seen = n.Surveyed.keys[id]
+		if seen && old.shard == shard && offset <= old.offset {
+			return offset == old.offset
+		}
 	}
-	n.keys[id] = newestRecord{rank, shard}
+	if seen {
+		var replaces bool
+		if record, replaces = record.after(old); !replaces {
+			return false
+		}
+	}
+	if n.keys == nil {
+		n.keys = map[keyID]newestRecord{}
+	}
+	n.keys[id] = record
 	return true
 }
 

@@ -383,3 +383,20 @@ for (const [name, reason, resumes, want] of [
     assert.deepEqual([requests.length, texts(table)], [2, { a: resumes ? "2" : "1" }]);
   });
 }
+
+test("with followRetention, a table deletes the keys whose records were removed", async (t) => {
+  const { stream, send, fail, requests } = script(t);
+  const table = stream.table({ followRetention: true });
+  await send(start, put(0, "quiet", "1"), put(1, "busy", "1"), put(2, "kept", "1"), record(0, { shard: 1, key: "other", payload: "1" }), synced);
+  assert.match(requests[0].path, /&follow_retention=true$/);
+  const changes = [];
+  table.subscribe((batch) => changes.push(...batch.map(({ key, record }) => [key, record?.payload.text()])));
+  await send(put(3, "busy", "2"), notice("oldest", { shard: 0, offset: 2 }, "4"));
+  assert.deepEqual(changes, [["busy", "2"], ["quiet", undefined]]);
+  await send(put(4, "brief", "1"), notice("oldest", { shard: 0, offset: 5 }, "5"));
+  assert.deepEqual(stateOf(table), [{ other: "1" }, true, undefined]);
+
+  const rejected = stream.table({ followRetention: true });
+  await fail("invalid_request", 'unknown query parameter "follow_retention"; supported: shard, from');
+  await assert.rejects(rejected.ready, { code: "unsupported", message: /followRetention; upgrade/ });
+});

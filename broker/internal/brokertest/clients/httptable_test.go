@@ -33,10 +33,21 @@ type pageTable struct {
 	values          map[string]string
 	synced          bool
 	records, resets int
+	// origins has the record of each value. shown lists every value that the table has had, as KEY=VALUE.
+	origins map[string]pageRecord
+	shown   []string
+}
+
+type pageRecord struct {
+	Shard   uint32 `json:"shard"`
+	Offset  uint64 `json:"offset"`
+	Key     string `json:"key"`
+	Payload string `json:"payload"`
+	Null    bool   `json:"null"`
 }
 
 func (s *httpSite) openTable(query string) *pageTable {
-	return &pageTable{site: s, query: query, values: map[string]string{}}
+	return &pageTable{site: s, query: query, values: map[string]string{}, origins: map[string]pageRecord{}}
 }
 
 func (p *pageTable) disconnect() {
@@ -65,15 +76,19 @@ func (p *pageTable) step() string {
 	}
 	switch p.id = e.ID; {
 	case e.Type == "":
-		var r struct {
-			Key     string `json:"key"`
-			Payload string `json:"payload"`
-			Null    bool   `json:"null"`
-		}
+		var r pageRecord
 		testkit.Must(s.t, json.Unmarshal([]byte(e.Data), &r))
 		if p.values[r.Key], p.records = r.Payload, p.records+1; r.Null {
 			delete(p.values, r.Key)
+		} else {
+			p.origins[r.Key], p.shown = r, append(p.shown, r.Key+"="+r.Payload)
 		}
+	case e.Type == "oldest" && strings.Contains(p.query, "follow_retention=true"):
+		var oldest pageRecord
+		testkit.Must(s.t, json.Unmarshal([]byte(e.Data), &oldest))
+		maps.DeleteFunc(p.values, func(key, _ string) bool {
+			return p.origins[key].Shard == oldest.Shard && p.origins[key].Offset < oldest.Offset
+		})
 	case e.Type == "reset":
 		clear(p.values)
 		p.resets++
@@ -300,11 +315,11 @@ func TestHTTPTableWithMixedWriters(t *testing.T) {
 		s.check("GET "+streamURL+"value?key=k1", "", 404, "key_not_found")
 		s.wantValues(want)
 		table := s.openTable("")
-		if table.wantSynced(want, 0); table.records > 24 {
-			t.Errorf("got %d records, want at most one from each of a key's two shards", table.records)
+		if table.wantSynced(want, 0); table.records != 12 {
+			t.Errorf("got %d records, want one for each of 12 keys", table.records)
 		}
 		table.disconnect()
-		table.wantSynced(want, 1)
+		table.wantSynced(want, 0)
 		open.mayBeCut = true // the broker does not wait for the client when it detects a disagreement
 		for open.resets == 0 {
 			open.step()

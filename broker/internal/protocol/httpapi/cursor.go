@@ -27,6 +27,9 @@ type eventID struct {
 	// A horizon follows its shard's offset in the text, until the offset reaches it. Only offsets without a tag or a
 	// horizon describe a client that has read nothing.
 	horizons horizons
+	// ranked is set if a newestFilter has put the client's records in order. The text then has a zero before its first
+	// offset, which earlier releases accept and omit from their own ids. An id without a tag is never ranked.
+	ranked bool
 }
 
 // tagOf returns tagSeparator and a digest of an incarnation, or "" if the incarnation is empty.
@@ -47,6 +50,8 @@ func parseEventID(text string) (id eventID, ok bool) {
 		return id, false
 	}
 	id.tag = text[len(offsets):]
+	first := strings.TrimLeft(offsets, ",")
+	id.ranked = tagged && len(first) > 1 && first[0] == '0' && '0' <= first[1] && first[1] <= '9'
 	for field := range strings.SplitSeq(offsets, ",") {
 		at, h, ok := parsePosition(field, tagged)
 		if !ok || len(id.cursor) == catalog.MaxShards {
@@ -80,12 +85,16 @@ func (id eventID) outdated(current stream.Identity) bool {
 }
 
 func (id eventID) append(dst []byte) []byte {
+	needsZero := id.ranked && id.tag != ""
 	for i, at := range id.cursor {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
 		if at.Kind != wire.StartOffset {
 			continue
+		}
+		if needsZero {
+			dst, needsZero = append(dst, '0'), false
 		}
 		dst = strconv.AppendUint(dst, at.Offset, 10)
 		if horizon := id.horizons.at(i).Offset(); horizon > at.Offset {

@@ -34,8 +34,9 @@ type selection struct {
 	since   *time.Time        // if set, replaces others with the first record at or after that time
 	resumed bool              // whether a broker issued id, so that an unavailable position is a gap and not an error
 
-	latestPerKey bool
-	interval     time.Duration // the least time between rounds
+	latestPerKey     bool
+	interval         time.Duration // the least time between rounds
+	followsRetention bool          // whether the response has "oldest" events
 }
 
 func (s *selection) noun() string {
@@ -75,6 +76,9 @@ func parseSelection(query url.Values, lastEventID string) (sel selection, err er
 		return sel, err
 	}
 	if sel.latestPerKey, sel.interval, err = parseRounds(query); err != nil {
+		return sel, err
+	}
+	if sel.followsRetention, err = parseFollowRetention(query, &sel); err != nil {
 		return sel, err
 	}
 	from := "latest"
@@ -143,6 +147,7 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	}
 	req.source.Bind(ctx) // on a WebSocket, the request's end must not wait for an unreachable leader
 	f := &follower{selection: sel, svc: h.svc, request: req, out: eventWriter{ctx: ctx, abort: abort, memory: h.svc.Memory, writeLock: make(chan struct{}, 1)}}
+	f.surveys = h.surveys
 	if t, ok := req.conn.Transport.(*requestTransport); !ok || t.IsPage() {
 		f.resumption = resumptionOf(r, req.call)
 	}
@@ -153,6 +158,7 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	subs, err := f.subscribeAll()
 	if err != nil {
 		abort()
+		f.newest.release()
 		req.close()
 		return err
 	}

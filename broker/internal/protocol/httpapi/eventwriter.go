@@ -23,6 +23,7 @@ type eventWriter struct {
 	writeLock chan struct{} // lock (capacity 1) that guards the fields below; held until an event is complete
 	cursor    cursor
 	tag       string
+	ranked    bool // see eventID
 	wrote     bool // whether bytes were written since the last keep-alive check
 	keepAlive *time.Timer
 
@@ -101,6 +102,7 @@ func (w *eventWriter) open(to sink, head []byte, at eventID, keepAlive time.Dura
 	w.writeLock <- struct{}{}
 	defer w.unlock()
 	w.sink, w.cursor, w.tag = to, at.cursor, at.tag
+	w.ranked = at.ranked
 	w.horizons.Store(new(at.horizons))
 	if keepAlive > 0 {
 		w.keepAlive = time.AfterFunc(keepAlive, func() { w.sendKeepAlive(keepAlive) })

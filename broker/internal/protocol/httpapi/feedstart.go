@@ -57,7 +57,7 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 	if shards > 1 && !f.request.keys.IsZero() {
 		history, historyKnown = f.request.shardHistory(st)
 	}
-	if err := f.prepareRanks(history); err != nil {
+	if err := f.prepareRanks(st, history, openings); err != nil {
 		return nil, err
 	}
 	f.readsPages.Store(f.looksUp || !f.latestPerKey && f.needsLeaderOffsets(history))
@@ -147,7 +147,7 @@ func (f *follower) selectShards(countKnown bool) (st *stream.Stream, shards int,
 
 // planOpenings extends f.from to all shards, and returns those to subscribe to, by their index in the cursor.
 func (f *follower) planOpenings(st *stream.Stream, shards int, countKnown bool) (openings []shardplan.Opening, err error) {
-	request := shardplan.Request{Keys: f.request.keys, Positions: slices.Clone(f.from), Start: f.others, Resumed: len(f.from) > 0}
+	request := shardplan.Request{Keys: f.plannedKeys(), Positions: slices.Clone(f.from), Start: f.others, Resumed: len(f.from) > 0}
 	f.from = f.from.extend(shards, f.others)
 	if f.shard != allShards || f.keys != nil { // the response has a fixed set of shards
 		for i := range uint32(shards) {

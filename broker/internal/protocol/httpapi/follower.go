@@ -55,7 +55,11 @@ type follower struct {
 	liveShards  atomic.Int32        // number of open shards that have not yet reported the stream's deletion
 	unsynced    unsyncedShards      // the shards that delay the "synced" event
 	newest      *newestFilter       // nil unless the response discards a key's older records from other shards
-	tasks       sync.WaitGroup      // feeders and attempts to subscribe
+	retention   *retentionWatch     // nil unless followsRetention is set
+	tasks       sync.WaitGroup      // feeders, attempts to subscribe and watchRetention
+
+	surveys         *surveyQueues
+	surveyAbandoned bool // whether a survey has exceeded a limit, so that another would only delay the response
 
 	// describe requests the stream's description at most once in each attempt to begin the response.
 	describe func() (service.Description, *stream.Error)
@@ -166,14 +170,15 @@ func (f *follower) subscribeOnce(shard uint32, from wire.Start) (*subscription, 
 
 // startNotice is the data of the "start" event.
 type startNotice struct {
-	Shards       int  `json:"shards"`
-	LatestPerKey bool `json:"latest_per_key,omitempty"`
+	Shards          int  `json:"shards"`
+	LatestPerKey    bool `json:"latest_per_key,omitempty"`
+	FollowRetention bool `json:"follow_retention,omitempty"`
 }
 
 // start sends head and the "start" event, and then starts a feeder for each shard. That event's id lets a client resume
 // before it has received a record.
 func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive time.Duration) {
-	at := eventID{slices.Clone(f.from), f.tag, make(horizons, len(f.from))}
+	at := eventID{cursor: slices.Clone(f.from), tag: f.tag, horizons: make(horizons, len(f.from)), ranked: f.newest.ranks()}
 	copy(at.horizons, f.out.loadHorizons())
 	for i, sub := range subs {
 		if sub == nil {
@@ -191,13 +196,17 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 	for _, o := range f.postponed {
 		f.unsynced.add(int(o.Shard))
 	}
-	head, started := append(head, retryField(0)...), startNotice{len(subs), f.latestPerKey}
+	head, started := append(head, retryField(0)...), startNotice{len(subs), f.latestPerKey, f.followsRetention}
 	if f.recreated { // repeat the old id, so that a client that is cut off here still learns of the recreation
 		head = f.appendRecreation(appendNotice(head, "start", started, f.id), at)
 	} else {
 		head = appendNotice(head, "start", started, at)
 	}
 	f.out.open(to, head, at, keepAlive)
+	if f.followsRetention {
+		f.retention = &retentionWatch{}
+		f.tasks.Go(f.watchRetention)
+	}
 	if f.merge != nil {
 		f.startMerge(subs)
 	} else {
@@ -321,7 +330,7 @@ func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
 	w := &gatedWriter{shardWriter: shardWriter{out: &f.out, index: i, start: sub.StartOffset(), follower: f}, sub: sub}
 	w.continuesRounds = sub.continuesRounds
 	if f.newest != nil {
-		w.ranks = &rankReader{filter: f.newest, shard: uint32(i)}
+		w.ranks = f.newest.reader(uint32(i))
 	}
 	if i < len(f.turns) && f.turns[i] != nil {
 		w.turn = f.turns[i]
@@ -333,8 +342,10 @@ func (f *follower) startFeeder(i int, from wire.Start, sub *subscription) {
 		f.plan.add(w)
 		out = w
 	}
+	f.retention.setFeeder(i, sub)
 	sub.Start(out, nil, func(end stream.End) {
 		defer f.tasks.Done()
+		f.retention.setFeeder(i, nil)
 		if f.plan != nil {
 			if at, finished := f.plan.remove(i, end); finished {
 				w.turn.reached(math.MaxUint64)

@@ -39,7 +39,7 @@ func (s *bufferSink) write(_ context.Context, b []byte) error {
 func testWriter(t *testing.T, shards int) (*eventWriter, *bufferSink) {
 	ctx, abort := context.WithCancel(t.Context())
 	w, out := &eventWriter{ctx: ctx, abort: abort, writeLock: make(chan struct{}, 1)}, new(bufferSink)
-	w.open(out, nil, eventID{cursor(nil).extend(shards, wire.StartAt(7)), testTag, nil}, time.Hour)
+	w.open(out, nil, eventID{cursor: cursor(nil).extend(shards, wire.StartAt(7)), tag: testTag}, time.Hour)
 	t.Cleanup(w.close)
 	w.lock()
 	defer w.unlock()

@@ -27,6 +27,7 @@ type handler struct {
 	writeTimeout time.Duration // time limit of one write to a subscriber
 	pacer        RedialPacer
 	blocks       *eventzip.Cache // the compressed events that responses share
+	surveys      *surveyQueues
 }
 
 // operation is one method of a path in docs/reference/http-api.openapi.yaml.
@@ -47,7 +48,7 @@ var routes = map[string]map[string]operation{
 		http.MethodPost: {(*handler).readToken, []string{"ttl"}},
 	},
 	streamPath + "/events": {
-		http.MethodGet: {(*handler).events, selectionParams("format", latestParam, intervalParam, lastEventIDParam, tokenParam)},
+		http.MethodGet: {(*handler).events, selectionParams("format", latestParam, intervalParam, retentionParam, lastEventIDParam, tokenParam)},
 	},
 	streamPath + "/value": {
 		http.MethodGet: {(*handler).streamValue, []string{"key", "key_base64", "format", tokenParam}},
@@ -65,7 +66,7 @@ var routes = map[string]map[string]operation{
 // NewHandler returns the API's routes, without CORS. The routes set their own deadlines. An idle event stream receives
 // a comment at the keepAlive interval, or every 10 s if that is shorter.
 func NewHandler(svc *service.Service, keepAlive time.Duration, pacer RedialPacer) http.Handler {
-	h, mux := &handler{svc, keepAlive, svc.Egress.SlowConsumerTimeout(), pacer, eventzip.NewCache(svc.Memory)}, http.NewServeMux()
+	h, mux := &handler{svc, keepAlive, svc.Egress.SlowConsumerTimeout(), pacer, eventzip.NewCache(svc.Memory), new(surveyQueues)}, http.NewServeMux()
 	for path, methods := range routes {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			if err := h.dispatch(w, r, methods); err != nil {

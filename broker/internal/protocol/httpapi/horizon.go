@@ -17,7 +17,7 @@ func (h horizons) at(i int) wire.Horizon {
 }
 
 // id returns the response's current event id. The caller holds the write lock.
-func (w *eventWriter) id() eventID { return eventID{w.cursor, w.tag, w.loadHorizons()} }
+func (w *eventWriter) id() eventID { return eventID{w.cursor, w.tag, w.loadHorizons(), w.ranked} }
 
 func (w *eventWriter) loadHorizons() horizons {
 	if h := w.horizons.Load(); h != nil {

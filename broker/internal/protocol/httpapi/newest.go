@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -64,6 +65,7 @@ type newestFilter struct {
 	memory   *memory.Budget
 	keys     shardplan.Newest
 	reserved int64
+	survey   *survey // nil if the response has none, or no longer needs it
 
 	watches bool                // immutable
 	seen    shardplan.Placement // the facts that follow from the watched records
@@ -75,7 +77,7 @@ func (n *newestFilter) admit(shard uint32, offset uint64, r *wire.Attributes) (b
 		if n.seen |= n.layout.Load().ExplainStored(shard, offset, r); n.synced && n.seen.Spread() {
 			return false, errReset
 		}
-		return true, nil
+		return n.survey == nil || !n.survey.Replaced(shard, offset), nil
 	}
 	newest := n.keys.Admit(n.layout.Load(), shard, offset, r)
 	if n.keys.Bytes() <= n.reserved {
@@ -101,13 +103,31 @@ func (n *newestFilter) admit(shard uint32, offset uint64, r *wire.Attributes) (b
 func (n *newestFilter) release() {
 	if n != nil {
 		n.memory.Release(memory.Subscriptions, n.reserved)
+		n.survey.release()
 	}
 }
 
-// rankReader applies a newestFilter to the events of one shard.
+// finishLoad records that the stored records were sent.
+func (n *newestFilter) finishLoad() {
+	n.synced = true
+	if n.watches {
+		n.survey.release()
+		n.survey = nil
+	}
+}
+
+// ranks reports whether the filter, which may be nil, puts every key's records in order.
+func (n *newestFilter) ranks() bool { return n != nil && !n.watches }
+
+// reader returns a rankReader that applies the filter to a shard.
+func (n *newestFilter) reader(shard uint32) *rankReader {
+	return &rankReader{filter: n, admit: func(offset uint64, r *wire.Attributes) (bool, error) { return n.admit(shard, offset, r) }}
+}
+
+// rankReader reads the rank lines in the events of one shard.
 type rankReader struct {
-	filter *newestFilter
-	shard  uint32
+	admit  func(offset uint64, r *wire.Attributes) (bool, error) // reports whether to keep a record's event
+	filter *newestFilter                                         // the filter that admit applies; nil in a survey
 
 	midLine bool   // whether the last part ended inside a line
 	rank    []byte // the beginning of the current line, if it is a rank line
@@ -133,7 +153,7 @@ func (r *rankReader) read(part []byte) (omit bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	newest, err := r.filter.admit(r.shard, offset, &record)
+	newest, err := r.admit(offset, &record)
 	r.drops = !newest
 	return true, err
 }
@@ -141,21 +161,47 @@ func (r *rankReader) read(part []byte) (omit bool, err error) {
 // mayReorderKeys reports whether a publisher can make l.ReordersKeys true.
 func mayReorderKeys(l shardplan.Layout) bool { return l.Shards > 1 && l.Epoch != 0 }
 
-// prepareRanks sets f.newest if the response needs it. It returns errReset if the client has keys, because their ranks are
-// unknown.
-func (f *follower) prepareRanks(history wire.ShardHistory) error {
-	if f.newest = nil; !f.latestPerKey || f.plan == nil {
+// prepareRanks sets f.newest if the response needs it. It returns errReset if the client has keys whose ranks are needed and
+// unknown, or which it can have received in the wrong order.
+func (f *follower) prepareRanks(st *stream.Stream, history wire.ShardHistory, openings []shardplan.Opening) error {
+	f.newest.release()
+	f.newest = nil
+	if !f.latestPerKey || f.plan == nil {
 		return nil
 	}
 	l := f.rankedLayout(history)
-	switch reorders := l.ReordersKeys() || f.plan.reader.Layout().ReordersKeys(); {
-	case reorders && f.continues():
+	reorders := l.ReordersKeys() || f.plan.reader.Layout().ReordersKeys()
+	if !reorders && !mayReorderKeys(l) {
+		return nil
+	}
+	n := &newestFilter{memory: f.svc.Memory, watches: !reorders}
+	n.layout.Store(&l)
+	f.newest = n
+	loads := f.others == earliest && f.since == nil
+	if loads && (reorders || readsEarlierEpoch(l, openings)) {
+		var err error
+		if n.survey, err = f.surveyShards(&l, openings, reorders); err != nil {
+			return err
+		}
+	}
+	if !reorders {
+		return nil
+	}
+	if n.survey != nil {
+		n.keys.Surveyed = &n.survey.Survey
+	}
+	// A standby can copy records between the survey and the subscription that the client already has from the source.
+	knowsRanks := n.survey != nil && !st.Standby
+	hasRightValues := f.id.ranked || knowsRanks && n.survey.rulesOutDisorder()
+	if f.continues() && (!knowsRanks || !hasRightValues) {
 		return errReset
-	case reorders || mayReorderKeys(l):
-		f.newest = &newestFilter{memory: f.svc.Memory, watches: !reorders}
-		f.newest.layout.Store(&l)
 	}
 	return nil
+}
+
+// readsEarlierEpoch reports whether a response reads records that precede an addition of shards, and their successors.
+func readsEarlierEpoch(l shardplan.Layout, openings []shardplan.Opening) bool {
+	return len(openings) > 1 && slices.ContainsFunc(openings, func(o shardplan.Opening) bool { return o.Start.Offset < l.LastTail(o.Shard) })
 }
 
 // adoptRanks passes a newer layout to f.newest, or ends a response that needs another filter. It does not block.

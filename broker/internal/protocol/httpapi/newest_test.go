@@ -30,7 +30,7 @@ func FuzzRankReaderDropsOnlyOlderEvents(f *testing.F) {
 		const older, keyless, newer = "data: older\ndata: :\nid: 1\n\n", "data: :keyless\nid: 2\n\n", "data: newer\nid: 3\n\n"
 		in := append(appendRankLine(nil, 0, &wire.Attributes{Key: key, TimeMicros: 1e9}), older+keyless...)
 		in = append(appendRankLine(in, 2, &wire.Attributes{Key: key, TimeMicros: 3e9}), newer...)
-		r, got := rankReader{filter: filter, shard: 1}, ""
+		r, got := filter.reader(1), ""
 		for size := int(step) + 1; len(in) > 0; in = in[min(size, len(in)):] {
 			for part := range bytes.Lines(in[:min(size, len(in))]) {
 				omit, err := r.read(part)
@@ -66,7 +66,7 @@ func TestResponseWithTooManyKeysEnds(t *testing.T) {
 	for synced, want := range map[bool]string{false: `(?s)retry: 60\d{3}\nevent: end\n.*"too_many_keys"`, true: `\n\nevent: end\n.*"reset"`} {
 		w, out := testWriter(t, 2)
 		w.memory = memory.New(newestStepBytes*newestShare, nil)
-		s := shardWriter{out: w, ranks: &rankReader{filter: newTestFilter(w.memory)}}
+		s := shardWriter{out: w, ranks: newTestFilter(w.memory).reader(0)}
 		s.ranks.filter.synced = synced
 		var err error
 		for key := 0; err == nil && key < newestStepBytes; key++ {

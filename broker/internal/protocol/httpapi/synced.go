@@ -34,6 +34,13 @@ func (u *unsyncedShards) has(i int) bool {
 	return ok
 }
 
+// finished reports whether every shard has sent its history.
+func (u *unsyncedShards) finished() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.emptied
+}
+
 // remove reports whether shard i was the last one. It returns true at most once.
 func (u *unsyncedShards) remove(i int) (last bool) {
 	u.mu.Lock()
@@ -53,9 +60,14 @@ func (f *follower) shardSynced(i int) {
 		return
 	}
 	defer w.unlock()
-	_ = w.write(appendNotice(nil, "synced", shardNotice{}, w.id())) // a failed write aborts the response
+	var events []byte
+	if f.retention != nil {
+		_, initial := f.retention.snapshot()
+		events = f.appendOldest(nil, initial)
+	}
+	_ = w.write(appendNotice(events, "synced", shardNotice{}, w.id())) // a failed write aborts the response
 	if f.newest != nil {
-		f.newest.synced = true
+		f.newest.finishLoad()
 	}
 	if call := f.request.call; call != nil {
 		call.synced()
