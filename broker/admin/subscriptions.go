@@ -69,8 +69,33 @@ func (s *Server) listSubscriptions(w http.ResponseWriter, r *http.Request, p Pri
 	if err != nil {
 		return err
 	}
+	hideKeyFilters(r.Context(), p, list.Subscriptions)
 	writeJSON(w, http.StatusOK, list)
 	return nil
+}
+
+// hideKeyFilters replaces the filters of streams that the caller may not read, because keys are part of the records.
+func hideKeyFilters(ctx context.Context, p Principal, subs []Subscription) {
+	index := make(map[Name]int)
+	var names []Name
+	for _, sub := range subs {
+		if _, known := index[sub.Name]; !known && sub.KeyFilter != "" {
+			index[sub.Name] = len(names)
+			names = append(names, sub.Name)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	granted, err := allowsEach(ctx, p, auth.StreamRead, names)
+	if err != nil { // the list is still useful without the filters
+		granted = make([]bool, len(names))
+	}
+	for i := range subs {
+		if sub := &subs[i]; sub.KeyFilter != "" && !granted[index[sub.Name]] {
+			sub.KeyFilter = "hidden"
+		}
+	}
 }
 
 func (s *Server) querySubscriptions(ctx context.Context, p Principal, query SubscriptionQuery) (list SubscriptionList, err error) {

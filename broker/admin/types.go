@@ -303,6 +303,11 @@ type Subscription struct {
 	Remote string `json:"remote"`
 	// Authenticated identity of the subscriber.
 	Principal string `json:"principal"`
+	// Keys and prefixes that the subscription selects, as text for people. A long filter is shortened. It is "hidden"
+	// unless the caller may read the stream. Omitted if the subscription selects every record.
+	KeyFilter string `json:"key_filter,omitempty"`
+	// Whether the subscription receives only the latest record of each key.
+	LatestPerKey bool `json:"latest_per_key,omitempty"`
 	// Delivery state: "live" (sending from the tail ring), "behind" (sending from the log), "waiting" (idle) or
 	// "blocked" (stalled for at least 1 s).
 	State string `json:"state"`

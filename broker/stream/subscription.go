@@ -154,7 +154,7 @@ func (s *Subscription) Info() SubscriptionInfo {
 		ID: s.opts.ID, Stream: s.shard.cfg.Name, Shard: s.shard.cfg.Shard, Conn: s.opts.Conn, Principal: s.opts.Principal,
 		State: s.currentState(), OnFull: s.queue.Load().OnFull, Next: next, Live: s.liveOffset, Mark: mark,
 		LagRecords: lagRecords, Delivered: s.deliveredRecords.Load(), Dropped: s.droppedRecords.Load(), Since: s.createdAt,
-		QueueEntries: s.queue.Load().Entries,
+		QueueEntries: s.queue.Load().Entries, Keys: s.opts.Keys, LatestPerKey: s.opts.LatestPerKey,
 	}
 	if s.hasPosition.Load() {
 		lag := s.endPosition().minus(s.position())
@@ -169,6 +169,8 @@ type SubscriptionInfo struct {
 	Stream          Name
 	Shard           uint32
 	Conn, Principal string
+	Keys            wire.KeyFilter
+	LatestPerKey    bool
 	State           State
 	OnFull          OnFull
 	QueueEntries    int    // lag limit in batches; the OnFull policy applies when LagEntries reaches it

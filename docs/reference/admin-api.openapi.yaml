@@ -2711,6 +2711,12 @@ components:
         principal:
           description: Authenticated identity of the subscriber.
           type: string
+        key_filter:
+          description: Keys and prefixes that the subscription selects, as text for people. A long filter is shortened. It is "hidden" unless the caller may read the stream. Omitted if the subscription selects every record.
+          type: string
+        latest_per_key:
+          description: Whether the subscription receives only the latest record of each key.
+          type: boolean
         state:
           description: Sending from the ring (live) or log (behind), idle (waiting), or stalled for 1 s (blocked).
           type: string

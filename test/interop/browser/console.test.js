@@ -254,14 +254,59 @@ describeInBrowsers("console on a standalone broker", (launch) => {
     await broker.request("DELETE", `subscriptions/${subscriptions[0].id}`);
     await remove("%FE");
     await showsValues("Key", ["ff", html, "tea"]);
+  });
 
-    const input = range(1000, 1500).map((i) => JSON.stringify({ key: `sku/${i}`, payload: "1" })).join("\n");
-    sandbox.run(felix, ["pub", "prices", "--from-json"], { input });
-    await shows(page, /more than 500 keys/);
-    assert.equal((await column(page, "Current values", "Key")).length, 500);
-    await page.getByLabel("Key prefix").fill("sku/149");
+  test("5,000 current values after added shards, and one row for each subscriber", async (t) => {
+    await broker.create("fleet", { compaction: { enabled: true } });
+    const key = (i) => `van/${10000 + i}`;
+    const publish = (records) => sandbox.run(felix, ["pub", "fleet", "--from-json"], { input: records.map((r) => JSON.stringify(r)).join("\n") });
+    publish(range(0, 5500).map((i) => ({ key: key(i), payload: "old" })));
+    sandbox.run(felix, ["stream", "update", "fleet", "--shards", "4"]);
+    publish(range(0, 5500).map((i) => (i < 500 ? { key: key(i), payload: "", null: true } : { key: key(i), payload: `{"km":${i}}` })));
+    const page = await openStream(t, "fleet");
+    await click(page, "Current values");
+    const showsKeys = (from, to) => showsColumn(page, "Current values", "Key", range(from, to).map(key));
+    await shows(page, /live 5,000\skeys[^]*Keys 1 to 100/);
+    await showsKeys(500, 600);
+    await click(page, "Next");
+    await showsKeys(600, 700);
+    publish([{ key: key(600), payload: "moved" }]);
+    await showsColumn(page, "Current values", "Value", ["moved", ...range(601, 700).map((i) => `{"km":${i}}`)]);
+    await screenshot(page, "values-paged");
+    await page.getByLabel("Key prefix").fill("van/1549");
     await click(page, "Filter");
-    await showsValues("Key", range(1490, 1500).map((i) => `sku/${i}`));
+    await showsKeys(5490, 5500);
+
+    const subscriber = sandbox.start(felix, ["sub", "fleet", "--key-prefix", html, "--latest-per-key"]);
+    const overview = await open(t, browser, broker.link);
+    await go(overview, "subscribers");
+    const showsNewest = (title, values) => eventually(async () => assert.deepEqual((await column(overview, "Subscribers", title)).slice(-2), values));
+    await showsNewest("Filter", ['key prefix "van/1549"', `key prefix ${JSON.stringify(html.slice(0, 64))}`]);
+    await showsNewest("Shards", ["0–3", "0–3"]);
+    assert.equal(await overview.locator("main img, main script").count(), 0);
+    await screenshot(overview, "subscribers");
+    await overview.goto(`${broker.admin}/ui/#token=${mint("--manage", "fleet")}`);
+    await go(overview, "subscribers");
+    await showsColumn(overview, "Subscribers", "Filter", ["hidden", "hidden"]);
+    await subscriber.stop();
+
+    for (const { shard, next_offset } of (await broker.request("GET", "streams/dev/default/fleet")).shards) {
+      sandbox.run(felix, ["stream", "trim", "fleet", "--shard", String(shard), "--before", String(next_offset)]);
+    }
+    await shows(page, /No key has this prefix/);
+  });
+
+  test("current values beyond the memory limit are not listed", async (t) => {
+    await broker.create("blobs", { durability: "Durable" });
+    const input = range(0, 8200).map((i) => JSON.stringify({ key: `blob/${i}`, payload: "x".repeat(4096) })).join("\n");
+    sandbox.run(felix, ["pub", "blobs", "--from-json"], { input });
+    const page = await openStream(t, "blobs");
+    await click(page, "Current values");
+    await shows(page, /need more than 64 MiB/);
+    assert.equal(await page.getByRole("table", { name: "Current values" }).count(), 0);
+    await page.getByLabel("Key prefix").fill("blob/8199");
+    await click(page, "Filter");
+    await showsColumn(page, "Current values", "Key", ["blob/8199"]);
   });
 
   test("the broker pages, sorts and filters the stream list", async (t) => {

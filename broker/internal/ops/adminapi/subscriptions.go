@@ -85,12 +85,16 @@ func noSubscriptionError(id uint64) error {
 }
 
 func subscriptionView(v *registry.Stream, k *stream.Shard, i *stream.SubscriptionInfo) admin.Subscription {
+	var keys string
+	if !i.Keys.IsZero() {
+		keys = i.Keys.String()
+	}
 	return admin.Subscription{
 		ID:    i.ID,
 		Name:  admin.Name{Tenant: i.Stream.Tenant, Namespace: i.Stream.Namespace, Stream: i.Stream.Stream},
 		Shard: i.Shard, Remote: i.Conn, Principal: i.Principal, State: i.State.String(), OnFull: i.OnFull.String(),
 		NextOffset: i.Next, LagRecords: i.LagRecords, LagEntries: i.LagEntries, LagBytes: i.LagBytes, Follower: i.Follower,
 		Proxied:   k.IsMirror() && v.Entry.Spec.Durability != catalog.Postgres, // every broker reads the database
-		Delivered: i.Delivered, Dropped: i.Dropped, Since: i.Since,
+		Delivered: i.Delivered, Dropped: i.Dropped, Since: i.Since, KeyFilter: keys, LatestPerKey: i.LatestPerKey,
 	}
 }

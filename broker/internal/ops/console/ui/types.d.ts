@@ -64,6 +64,8 @@ export interface Subscription extends Name {
   shard: number;
   remote: string;
   principal: string;
+  key_filter?: string;
+  latest_per_key?: boolean;
   state: string;
   lag_records: number;
   delivered: number;

@@ -2,21 +2,22 @@
 
 import { BrokerError, describe, parse } from "./api.js";
 import { h, update } from "./dom.js";
-import { count } from "./format.js";
+import { bytes, count } from "./format.js";
 import { sleep } from "./poll.js";
-import { keyColumn, layoutPicker, payloadCell, preview } from "./recordtable.js";
+import { keyColumn, layoutPicker, payloadCell } from "./recordtable.js";
 import { isCompacted } from "./summary.js";
 import { connect, isPermanent, retryMs } from "./tail.js";
-import { badge, empty, form, notice, table } from "./widgets.js";
+import { maxBytes, ValueRows } from "./valuerows.js";
+import { badge, button, empty, form, notice, table } from "./widgets.js";
 
 /** @import { Layout } from "./layout.js" */
 /** @import { Preview } from "./recordtable.js" */
-/** @import { Stream, StreamRecord } from "./types.js" */
+/** @import { Stream } from "./types.js" */
 
-const maxKeys = 500;
+const pageSize = 100;
 const interval = "500ms";
 const redrawMs = 100;
-const tones = /** @type {const} */ ({ loading: "muted", live: "good", reconnecting: "warn", failed: "bad", incomplete: "warn" });
+const tones = /** @type {const} */ ({ loading: "muted", live: "good", reconnecting: "warn", failed: "bad", "too large": "warn" });
 
 export class ValueView {
   #path;
@@ -24,8 +25,9 @@ export class ValueView {
   #activity = new AbortController();
   #incarnation = "";
   #compacted = false;
-  /** @type {Map<string, Preview>} */
-  #rows = new Map();
+  /** The rows that are shown. They are never those of an unfinished load. */
+  #rows = new ValueRows();
+  #page = 0;
   /** @type {keyof typeof tones} */
   #state = "loading";
   #problem = "";
@@ -37,6 +39,10 @@ export class ValueView {
   #list = h("div", { class: "stack" });
   #input = h("input", { type: "search", class: "grow", size: "12", "aria-label": "Key prefix", placeholder: "Key prefix (press /)" });
   #layout = layoutPicker();
+  #position = h("span", { class: "muted grow" });
+  #previous = button("Previous", () => this.#turn(-1));
+  #next = button("Next", () => this.#turn(1));
+  #pager = h("div", { class: "row", hidden: "" }, this.#position, this.#previous, this.#next);
 
   /**
    * @param {string} path
@@ -47,7 +53,7 @@ export class ValueView {
     this.#pageSignal = signal;
     const title = h("div", { class: "row" }, h("h2", {}, "Current values"), this.#status, this.#layout);
     const filter = form("row", () => this.#follow(), this.#input, h("button", {}, "Filter"));
-    this.element = h("section", { class: "card stack records" }, title, filter, this.#list);
+    this.element = h("section", { class: "card stack records" }, title, filter, this.#pager, this.#list);
     this.#input.addEventListener("input", () => !this.#input.value && this.#prefix && this.#follow());
     this.#layout.addEventListener("change", () => this.#draw());
   }
@@ -69,12 +75,14 @@ export class ValueView {
     this.#activity = new AbortController();
     const signal = AbortSignal.any([this.#pageSignal, this.#activity.signal]);
     this.#prefix = this.#input.value;
-    this.#rows = new Map();
+    this.#rows = new ValueRows();
+    this.#page = 0;
     this.#setState("loading");
     while (!signal.aborted) {
       try {
         await this.#readUntilFull(signal);
-        return this.#setState("incomplete");
+        this.#rows = new ValueRows(); // some of the values would be outdated
+        return this.#setState("too large");
       } catch (error) {
         if (signal.aborted) {
           return;
@@ -89,34 +97,37 @@ export class ValueView {
   }
 
   /**
-   * Reads one connection. Returns if there are too many keys, and throws when the connection ends.
-   * The table is small, so each connection loads all of it. The previous rows stay visible until then.
+   * Reads one connection. Returns if the rows exceed their limit, and throws when the connection ends.
+   * Each connection loads the whole table. The previous rows stay visible until then.
    * @param {AbortSignal} signal
    */
   async #readUntilFull(signal) {
-    const query = new URLSearchParams({ format: "json", latest_per_key: "true", interval });
+    const query = new URLSearchParams({ format: "json", latest_per_key: "true", follow_retention: "true", interval });
     // Without a filter, the console shares the broker's view with applications' tables. A stream that is not compacted can
     // consist of records without a key, which even an empty prefix excludes.
     if (this.#prefix || !this.#compacted) {
       query.set("key_prefix", this.#prefix);
     }
-    /** @type {Map<string, Preview>} */
-    let rows = new Map();
+    let rows = new ValueRows();
     for await (const { event = "message", data } of connect(`${this.#path}/events?${query}`, signal)) {
       signal.throwIfAborted();
       if (event === "end") {
         throw new BrokerError(parse(data ?? ""));
       } else if (event === "reset") {
-        rows = new Map();
+        rows = new ValueRows();
         this.#setState("loading");
       } else if (event === "synced") {
         this.#rows = rows;
         this.#setState("live");
       } else if (event === "message" && data) {
-        if (!apply(rows, parse(data))) {
-          this.#rows = rows;
-          return;
-        }
+        rows.apply(parse(data));
+      } else if (event === "oldest" && data) {
+        rows.dropBefore(parse(data));
+      }
+      if (rows.overflows) {
+        return;
+      }
+      if (rows === this.#rows) {
         this.#redrawTimer ||= setTimeout(() => this.#draw(), redrawMs);
       }
     }
@@ -137,42 +148,35 @@ export class ValueView {
     const live = this.#state === "live";
     update(this.#status, badge(tones[this.#state], this.#state), live && h("span", { class: "muted" }, ` ${count(size)}\u00a0${size === 1 ? "key" : "keys"}`));
     const none = this.#prefix ? "No key has this prefix." : "Deleted keys and records without a key are not listed.";
+    const lastPage = Math.max(Math.ceil(size / pageSize) - 1, 0);
+    this.#page = Math.min(this.#page, lastPage);
+    const start = this.#page * pageSize;
+    const rows = this.#rows.slice(start, start + pageSize);
+    this.#position.textContent = `Keys ${count(start + 1)} to ${count(start + rows.length)}`;
+    this.#previous.disabled = this.#page === 0;
+    this.#next.disabled = this.#page === lastPage;
+    this.#pager.hidden = lastPage === 0;
     update(
       this.#list,
       this.#problem && notice("bad", this.#problem),
-      this.#state === "incomplete" && notice("warn", `There are more than ${maxKeys} keys, so these values are not updated and may be out of date. Enter a longer prefix.`),
-      size > 0 ? valueTable(this.#rows, /** @type {Layout} */ (this.#layout.value)) : live && empty("No keys", none),
+      this.#state === "too large" && notice("warn", `These keys and values need more than ${bytes(maxBytes)}. Enter a longer prefix.`),
+      size > 0 ? valueTable(rows, /** @type {Layout} */ (this.#layout.value)) : live && empty("No keys", none),
     );
   }
+
+  /** @param {number} pages */
+  #turn(pages) {
+    this.#page += pages;
+    this.#draw();
+  }
 }
 
 /**
- * Stores a record or deletes its key, and ignores a record without a key. Returns false if the rows have no space for it.
- * @param {Map<string, Preview>} rows
- * @param {StreamRecord} record
- */
-function apply(rows, record) {
-  if (record.key === undefined && record.key_base64 === undefined) {
-    return true;
-  }
-  const id = record.key === undefined ? `binary ${record.key_base64}` : `text ${record.key}`;
-  if (record.null) {
-    rows.delete(id);
-  } else if (rows.size < maxKeys || rows.has(id)) {
-    rows.set(id, preview(record));
-  } else {
-    return false;
-  }
-  return true;
-}
-
-/**
- * @param {Map<string, Preview>} rows
+ * @param {Preview[]} rows
  * @param {Layout} layout
  */
 function valueTable(rows, layout) {
-  const sorted = [...rows].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, row]) => row);
-  return table("Current values", sorted, [
+  return table("Current values", rows, [
     keyColumn,
     { title: "Updated", cell: (r) => (r.time ? h("time", { datetime: r.time, title: r.time }, new Date(r.time).toLocaleString()) : "–") },
     { title: "Value", cell: (r) => payloadCell(r, layout) },
