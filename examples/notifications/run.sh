@@ -26,5 +26,5 @@ done
 "$felix" stream create notifications --context data/dev/context.yaml --durability Durable
 "$felix" cache create presence --context data/dev/context.yaml
 
-node server.mjs "$web_port" "http://127.0.0.1:$api_port" data/dev/key.pem &
+node ./server.mjs "$web_port" "http://127.0.0.1:$api_port" data/dev/key.pem &
 wait $!

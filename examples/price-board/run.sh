@@ -27,5 +27,5 @@ done
 echo "To use the CLI in another terminal: export FELIX_CONTEXT=$work/data/dev/context.yaml"
 
 api_url=http://127.0.0.1:$api_port
-node server.mjs "$web_port" "$api_url" "${PUBLIC_API_URL:-$api_url}" data/dev/key.pem &
+node ./server.mjs "$web_port" "$api_url" "${PUBLIC_API_URL:-$api_url}" data/dev/key.pem &
 wait $!
