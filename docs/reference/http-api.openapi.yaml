@@ -161,6 +161,10 @@ paths:
             replaces gap, and the text format has tombstone. The data of progress, synced, reset and tombstone is an empty object.
             An id lists the next offset of each shard and a tag for the incarnation. If the Accept header names text/event-stream,
             a retryable error also has this status, with an end event.
+          headers:
+            Content-Encoding:
+              description: gzip, if the stream has delivery compression and the request's Accept-Encoding names gzip.
+              schema: {type: string, enum: [gzip]}
           content:
             text/event-stream:
               schema: {type: string}

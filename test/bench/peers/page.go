@@ -89,7 +89,7 @@ func (p *page) subscribe(query string, credit int) (io.Reader, error) {
 	response, err := http.ReadResponse(bufio.NewReader(p.conn), nil) //nolint:bodyclose // the body ends with the connection
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, fmt.Errorf("subscribe: %w", err)
 	case response.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("subscribe: %s", response.Status)
 	case p.compressed:

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -106,7 +105,7 @@ func (l *pageLoad) compare(ctx context.Context, transport string, repeat int, m 
 		for _, name := range order {
 			kind := pageKind{webSocket: transport == "websocket", compressed: name == "compressed"}
 			if err := l.takeTurn(ctx, name, kind, pair); err != nil {
-				return err
+				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
 		slices.Reverse(order)
@@ -201,6 +200,7 @@ func (l *pageLoad) load(p *page) error {
 	loaded := make([]bool, l.keys)
 	lines := bufio.NewScanner(events)
 	lines.Buffer(make([]byte, 16<<10), maxTableValue)
+	notice := ""
 	for lines.Scan() {
 		line := lines.Bytes()
 		if string(line) == "event: synced" {
@@ -211,6 +211,9 @@ func (l *pageLoad) load(p *page) error {
 		}
 		fields, payload, isRecord := bytes.Cut(line, []byte(`,"payload":`))
 		if !isRecord {
+			if bytes.HasPrefix(line, []byte("data: ")) {
+				notice = string(line)
+			}
 			continue
 		}
 		number, _, _ := bytes.Cut(bytes.TrimPrefix(payload, []byte(`"{\"seq\":`)), []byte(","))
@@ -224,5 +227,5 @@ func (l *pageLoad) load(p *page) error {
 		}
 		loaded[want.key] = true
 	}
-	return errors.Join(io.ErrUnexpectedEOF, lines.Err())
+	return errors.Join(fmt.Errorf("the event stream ended; its last notice had %s", notice), lines.Err())
 }

@@ -63,7 +63,8 @@ func (s *sseServer) start(ctx context.Context, parent, felix string) (err error)
 
 func (s *sseServer) startFelix(ctx context.Context, felix string) error {
 	felix, err := filepath.Abs(felix)
-	config := fmt.Appendf(nil, "limits: {connections: 40000, memory_bytes: %d}\n", s.memoryLimit)
+	// A page that has connected can wait for its turn to send a request.
+	config := fmt.Appendf(nil, "limits: {connections: 40000, memory_bytes: %d, auth_timeout: 1m}\n", s.memoryLimit)
 	if err = errors.Join(err, s.writeFile("felix.yaml", config)); err != nil {
 		return err
 	}
