@@ -14,9 +14,10 @@ import (
 const (
 	// MaxIDBytes limits the ID of a token or session.
 	MaxIDBytes = 256
-	// MaxSignOutBytes limits SignOuts.Bytes of one tenant, and MaxTotalSignOutBytes the sum of all tenants. The caller of
-	// SignOuts.Merge enforces the limits, because no sign-out may be evicted.
-	MaxSignOutBytes      = 64 << 20
+	// MaxSignOutBytes limits SignOuts.Bytes of one tenant. The caller of SignOuts.Merge enforces this limit and the next
+	// two, because no sign-out may be evicted.
+	MaxSignOutBytes = 64 << 20
+	// MaxTotalSignOutBytes limits the sum of all tenants.
 	MaxTotalSignOutBytes = 256 << 20
 	// MaxSignOutsPerSubject keeps one user from filling the tenant's list by signing in and out.
 	MaxSignOutsPerSubject = 10_000

@@ -69,7 +69,7 @@ func TestForbiddenNamesRequestedAndGrantedKeys(t *testing.T) {
 			"GET streams/dev/default/s/records?key=globex":        `key "globex"`,
 			"GET streams/dev/default/s/events":                    "must name those keys",
 			"POST streams/dev/default/s/records?key=globex":       `key "globex"`,
-			"GET caches/dev/default/c/value?key=globex":                `key "globex"`,
+			"GET caches/dev/default/c/value?key=globex":           `key "globex"`,
 		} {
 			method, path, _ := strings.Cut(request, " ")
 			got := errorMessage(t, f.send(method, n.Broker().HTTPURL()+"/v1/"+path, token, nil).Response)
