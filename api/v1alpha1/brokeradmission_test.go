@@ -111,6 +111,7 @@ func brokerExamples() []example {
 
 		{name: "relays", to: relay},
 		{name: "relays of somewhere else", to: away},
+		{name: "relays of another namespace", to: "image: felix\nupstream: {brokerRef: {name: b, namespace: other}}", want: "cannot have a namespace"},
 		{name: "relays of nothing", to: "image: felix\nupstream: {}", want: "either brokerRef or address"},
 		{name: "an address without its authority", to: "image: felix\nupstream: {address: 'h:5000', tokenSecretRef: {name: t}}", want: "are required with address"},
 		{name: "an address without a port", to: "image: felix\nupstream: {address: h, caBundle: PEM, tokenSecretRef: {name: t}}", want: "address"},

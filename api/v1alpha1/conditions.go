@@ -236,6 +236,7 @@ const (
 const (
 	ReasonBrokerNotFound = "BrokerNotFound"
 	ReasonBrokerNotReady = "BrokerNotReady"
+	ReasonNotGranted     = "NotGranted"    // the FelixBroker is in another namespace, and does not admit this one
 	ReasonAlreadyExists  = "AlreadyExists" // the stream exists and cannot be adopted
 	ReasonNotCreated     = "NotCreated"    // the stream does not exist on the brokers
 	ReasonApplied        = "Applied"
@@ -280,7 +281,7 @@ func Reasons() []string {
 		ReasonKernelLimit, ReasonReconciling, ReasonRefused,
 		ReasonBrokerNotFound, ReasonBrokerNotReady, ReasonAlreadyExists, ReasonNotCreated, ReasonApplied, ReasonApplying,
 		ReasonDrifted, ReasonNoLeader, ReasonPlaced, ReasonMoving, ReasonSecretNotFound, ReasonSecretInvalid, ReasonNeedsStorage,
-		ReasonSingleCopy, ReasonKeyEviction,
+		ReasonSingleCopy, ReasonKeyEviction, ReasonNotGranted,
 		ReasonDatabaseUnreachable, ReasonAwaitingMirror, ReasonStandby, ReasonDrill, ReasonExtraShards, ReasonSettingsKept,
 		ReasonMirrorStarting, ReasonMirrorDown, ReasonMirrorStopped, ReasonSourceUnreachable, ReasonLagging, ReasonPromoting,
 	}

@@ -52,7 +52,7 @@ type FelixCacheList struct {
 // +kubebuilder:validation:XValidation:rule="has(self.tenant) == has(oldSelf.tenant)",message="tenant cannot be added or removed after creation"
 // +kubebuilder:validation:XValidation:rule="quantity(string(self.maxBytes)).sub(self.shards * 4096).compareTo(quantity('0')) >= 0 && quantity(string(self.maxBytes)).sub(self.shards * 268435456).compareTo(quantity('0')) <= 0",message="maxBytes must be between 4Ki and 256Mi per shard",fieldPath=.maxBytes
 type FelixCacheSpec struct {
-	// FelixBroker that hosts the cache. It must be in the same namespace and must not be a relay pool. Immutable.
+	// FelixBroker that hosts the cache. It must not be a relay pool. Immutable.
 	// +required
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="brokerRef cannot be changed"
 	BrokerRef BrokerReference `json:"brokerRef"`
@@ -64,7 +64,8 @@ type FelixCacheSpec struct {
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="cacheName cannot be changed"
 	CacheName string `json:"cacheName,omitempty"`
 
-	// TENANT part of the name that clients use, TENANT/NAMESPACE/CACHE. Defaults to metadata.namespace. Immutable.
+	// TENANT part of the name that clients use, TENANT/NAMESPACE/CACHE. Defaults to metadata.namespace, which is the
+	// only value allowed with a FelixBroker in another namespace. Immutable.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`

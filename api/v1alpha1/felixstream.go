@@ -61,7 +61,7 @@ type FelixStreamList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.compaction) || self.durability in ['Durable', 'Quorum']",message="compaction requires durability Durable or Quorum",fieldPath=.compaction
 // +kubebuilder:validation:XValidation:rule="!has(self.storageCompression) || self.storageCompression == 'None' || self.durability in ['Durable', 'Quorum']",message="storageCompression requires durability Durable or Quorum",fieldPath=.storageCompression
 type FelixStreamSpec struct {
-	// FelixBroker that hosts the stream. It must be in the same namespace and must not be a relay pool. Immutable.
+	// FelixBroker that hosts the stream. It must not be a relay pool. Immutable.
 	// +required
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="brokerRef cannot be changed"
 	BrokerRef BrokerReference `json:"brokerRef"`
@@ -73,7 +73,8 @@ type FelixStreamSpec struct {
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="streamName cannot be changed"
 	StreamName string `json:"streamName,omitempty"`
 
-	// TENANT part of the name that clients use, TENANT/NAMESPACE/STREAM. Defaults to metadata.namespace. Immutable.
+	// TENANT part of the name that clients use, TENANT/NAMESPACE/STREAM. Defaults to metadata.namespace, which is the
+	// only value allowed with a FelixBroker in another namespace. Immutable.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`

@@ -10,6 +10,7 @@ type Upstream struct {
 	// exactly one of brokerRef and address. Immutable.
 	// +optional
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="upstream.brokerRef cannot be changed"
+	// +kubebuilder:validation:XValidation:rule="!has(self.__namespace__)",message="upstream.brokerRef cannot have a namespace; create the relay pool in the namespace of its upstream, or set upstream.address"
 	BrokerRef *BrokerReference `json:"brokerRef,omitempty"`
 
 	// HOST:PORT of an upstream broker or relay, which can be outside this Kubernetes cluster. Requires caBundle and
@@ -41,13 +42,21 @@ type Upstream struct {
 	Transport string `json:"transport,omitempty"`
 }
 
-// BrokerReference identifies a FelixBroker in the same namespace.
+// BrokerReference identifies a FelixBroker.
 type BrokerReference struct {
-	// Name of a FelixBroker in the same namespace. Immutable.
+	// Name of the FelixBroker. Immutable.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Name string `json:"name"`
+
+	// Namespace of the FelixBroker. Defaults to this object's namespace. A FelixBroker in another namespace must grant the
+	// verb store to the group system:serviceaccounts:NAMESPACE of this object's namespace. Not allowed in a relay pool's
+	// upstream. Immutable.
+	// +optional
+	// +kubebuilder:validation:MaxLength=63
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`
+	Namespace string `json:"namespace,omitempty"`
 }
 
 // SecretKeyReference identifies a key of a Secret in the same namespace.

@@ -194,7 +194,7 @@ func brokerForStream(_ context.Context, object client.Object) []reconcile.Reques
 	if !ok {
 		return nil
 	}
-	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: stream.Namespace, Name: stream.Spec.BrokerRef.Name}}}
+	return []reconcile.Request{{NamespacedName: desired.BrokerOf(stream.Namespace, stream.Spec.BrokerRef)}}
 }
 
 func isPostgresStream(object client.Object) bool {

@@ -71,7 +71,7 @@ func (r *Reconciler) dsnSources(ctx context.Context, b *v1alpha1.FelixBroker) (m
 	out := map[string][]byte{}
 	for i := range all.Items {
 		s := &all.Items[i]
-		if s.Spec.Postgres == nil || s.Spec.BrokerRef.Name != b.Name {
+		if s.Spec.Postgres == nil || !references(s.Namespace, s.Spec.BrokerRef, b) {
 			continue
 		}
 		key, err := desired.DSNKey(s)

@@ -37,7 +37,7 @@ func (r *Reconciler) addFinalizer(ctx context.Context, b *v1alpha1.FelixBroker) 
 
 // finalizeDeletion cleans up after a FelixBroker that is being deleted, and removes the finalizer. If the FelixBroker
 // is protected, it returns the reason instead. FelixStreams and FelixCaches protect their FelixBroker unless its
-// deletionPolicy is Delete. So does a volume that must be retained and that stopping its pod would destroy. Nothing is
+// deletionPolicy is Delete. So do those of other namespaces, as sharedBlocker describes, and a volume that must be retained and that stopping its pod would destroy. Nothing is
 // protected in a terminating namespace.
 func (r *Reconciler) finalizeDeletion(ctx context.Context, b *v1alpha1.FelixBroker) (protected string, err error) {
 	if !controllerutil.ContainsFinalizer(b, Finalizer) {
@@ -64,6 +64,13 @@ func (r *Reconciler) finalizeDeletion(ctx context.Context, b *v1alpha1.FelixBrok
 		}
 	}
 	if !terminating {
+		shared, err := r.sharedObjectsOf(ctx, b)
+		if err != nil {
+			return "", err
+		}
+		if protected = sharedBlocker(b, shared); protected != "" {
+			return protected, r.cancelForegroundDeletion(ctx, b)
+		}
 		// The remaining steps are irreversible, so read the FelixBroker from the API server. The cache may contain a
 		// deleted FelixBroker whose name and PVCs now belong to a new FelixBroker. Skip the read in a terminating
 		// namespace, where no new object can be created and the operator may have lost its RoleBinding.
@@ -135,7 +142,7 @@ func (r *Reconciler) streamsOf(ctx context.Context, b *v1alpha1.FelixBroker) ([]
 		}
 		var names []string
 		for i := range all.Items {
-			if all.Items[i].Spec.BrokerRef.Name == b.Name {
+			if references(b.Namespace, all.Items[i].Spec.BrokerRef, b) {
 				names = append(names, all.Items[i].Name)
 			}
 		}
@@ -160,7 +167,7 @@ func (r *Reconciler) cachesOf(ctx context.Context, b *v1alpha1.FelixBroker) (nam
 		return nil, fmt.Errorf("list FelixCaches: %w", err)
 	}
 	for i := range all.Items {
-		if all.Items[i].Spec.BrokerRef.Name == b.Name {
+		if references(b.Namespace, all.Items[i].Spec.BrokerRef, b) {
 			names = append(names, all.Items[i].Name)
 		}
 	}
@@ -168,12 +175,16 @@ func (r *Reconciler) cachesOf(ctx context.Context, b *v1alpha1.FelixBroker) (nam
 }
 
 func inUseMessage(kind string, streams []string) string {
+	return "deletion is blocked by " + kind + "s that reference this FelixBroker (" + firstNames(streams) + "); delete them first, or set spec.deletionPolicy to Delete"
+}
+
+func firstNames(all []string) string {
 	const shown = 3
-	names := strings.Join(streams[:min(shown, len(streams))], ", ")
-	if more := len(streams) - shown; more > 0 {
+	names := strings.Join(all[:min(shown, len(all))], ", ")
+	if more := len(all) - shown; more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
-	return "deletion is blocked by " + kind + "s that reference this FelixBroker (" + names + "); delete them first, or set spec.deletionPolicy to Delete"
+	return names
 }
 
 // deletionRisk returns the end of a message that explains how to unblock b's deletion. It names the data that is at stake.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/tools/events"
 	"k8s.io/utils/clock"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -23,6 +24,10 @@ type Config struct {
 	Client client.Client
 	// Secrets reads the Secrets labelled for use by FelixStreams. desired.DSN checks the label again. Defaults to Client.
 	Secrets client.Reader
+	// Live reads from the API server. Defaults to Client.
+	Live client.Reader
+	// Namespaces lists the namespaces in Client's cache. Empty means all namespaces.
+	Namespaces []string
 	// Dialer connects to brokers.
 	Dialer fleet.Dialer
 	// Recorder, if set, records Kubernetes events.
@@ -69,6 +74,9 @@ func (c Config) withDefaults() Config {
 	if c.Secrets == nil {
 		c.Secrets = c.Client
 	}
+	if c.Live == nil {
+		c.Live = c.Client
+	}
 	c.PollInterval = cmp.Or(c.PollInterval, 30*time.Second)
 	c.RetryInterval = cmp.Or(c.RetryInterval, 5*time.Second)
 	c.NumbersInterval = cmp.Or(c.NumbersInterval, 5*time.Minute)
@@ -82,6 +90,7 @@ type Reconciler struct {
 	kind     resourceKind
 	lists    *listCache
 	throttle *statusThrottle
+	grants   *cache.LRUExpireCache // the result of reviewGrant for each grantKey
 }
 
 // New returns a Reconciler for FelixStreams. Call SetupWithManager to register it.
@@ -90,5 +99,8 @@ func New(cfg Config) (*Reconciler, error) {
 		return nil, fmt.Errorf("felixstream: %w", err)
 	}
 	cfg = cfg.withDefaults()
-	return &Reconciler{cfg: cfg, kind: streamKind{}, lists: newListCache(cfg.Clock), throttle: newStatusThrottle()}, nil
+	return &Reconciler{
+		cfg: cfg, kind: streamKind{}, lists: newListCache(cfg.Clock), throttle: newStatusThrottle(),
+		grants: cache.NewLRUExpireCacheWithClock(maxGrants, cfg.Clock),
+	}, nil
 }

@@ -17,6 +17,8 @@ type snapshot struct {
 	broker *v1alpha1.FelixBroker // nil if the FelixBroker does not exist
 	// database is the state of the connection string. It is nil unless the stream is stored in PostgreSQL.
 	database *dsnState
+	// sharingProblem explains why the FelixStream may not use another namespace's FelixBroker. Nothing else is then read.
+	sharingProblem *status.StreamProblem
 	// contenders are the FelixStreams that use the same stream name. The FelixStream being reconciled is included
 	// unless it is being deleted.
 	contenders []v1alpha1.FelixStream
@@ -66,7 +68,12 @@ type pendingEvent struct {
 // decide returns the decision for a FelixStream that is not being deleted.
 func decide(s *snapshot) decision {
 	d := decision{needsFinalizer: s.stream.Spec.DeletionPolicy == v1alpha1.StreamDelete}
+	if s.sharingProblem != nil && s.stream.Status.StreamID == "" { // there is nothing to delete
+		d.needsFinalizer = false
+	}
 	if d.blockingProblem = precheck(s); d.blockingProblem != nil {
+		// A grant is often applied together with the FelixStream.
+		d.retry = awaitsGrant(s) && s.now.Sub(s.stream.CreationTimestamp.Time) < fastRetryPeriod
 		return d
 	}
 	if d.blockingProblem = awaitedRestore(s); d.blockingProblem != nil {
@@ -101,6 +108,10 @@ func decide(s *snapshot) decision {
 func precheck(s *snapshot) *status.StreamProblem {
 	name := s.stream.Spec.BrokerRef.Name
 	switch {
+	case s.sharingProblem != nil:
+		return s.sharingProblem
+	case s.broker == nil && isShared(s.stream):
+		return newProblem(v1alpha1.ReasonBrokerNotFound, "FelixBroker %s does not exist", brokerKey(s.stream))
 	case s.database != nil && s.database.invalidRef != nil:
 		return s.database.invalidRef
 	case s.broker == nil:

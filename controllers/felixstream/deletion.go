@@ -30,6 +30,8 @@ func decideDeletion(s *snapshot) decision {
 	switch {
 	case s.stream.Spec.DeletionPolicy != v1alpha1.StreamDelete:
 		return decision{}
+	case s.sharingProblem != nil:
+		return abandon("%s", s.sharingProblem.Message)
 	case s.broker == nil:
 		return abandon("FelixBroker %s no longer exists", s.stream.Spec.BrokerRef.Name)
 	case s.broker.IsRelay():

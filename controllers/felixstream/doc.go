@@ -24,6 +24,12 @@
 // Settings are applied if the spec has changed since the brokers last confirmed it (status.applied). Any other
 // difference is drift, which is handled according to driftPolicy.
 //
+// # Other namespaces
+//
+// A FelixStream may reference a FelixBroker in another namespace if that grants the verb store to the FelixStream's
+// namespace. Its tenant must be its namespace, it cannot use PostgreSQL, and it never adopts another namespace's stream.
+// Without the grant, the operator leaves the stream as it is, but still carries out a deletion.
+//
 // # Consumer groups
 //
 // After the stream, a reconcile reads each group in spec.groups and replaces its settings if necessary. The brokers

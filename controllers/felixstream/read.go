@@ -17,6 +17,10 @@ import (
 // readSnapshot builds a snapshot from the Kubernetes objects. fetchStream adds the brokers' state.
 func (r *Reconciler) readSnapshot(ctx context.Context, s *v1alpha1.FelixStream) (*snapshot, error) {
 	out := &snapshot{now: r.cfg.Clock.Now(), stream: s}
+	var err error
+	if out.sharingProblem, err = r.readSharing(ctx, s); err != nil || out.sharingProblem != nil {
+		return out, err
+	}
 	broker := &v1alpha1.FelixBroker{}
 	switch err := r.cfg.Client.Get(ctx, brokerKey(s), broker); {
 	case apierrors.IsNotFound(err):
@@ -26,7 +30,6 @@ func (r *Reconciler) readSnapshot(ctx context.Context, s *v1alpha1.FelixStream) 
 	default:
 		out.broker = broker
 	}
-	var err error
 	if out.database, err = r.readDSNState(ctx, s, out.broker); err != nil {
 		return nil, err
 	}
@@ -48,7 +51,7 @@ func (r *Reconciler) readSnapshot(ctx context.Context, s *v1alpha1.FelixStream) 
 }
 
 func brokerKey(s *v1alpha1.FelixStream) types.NamespacedName {
-	return types.NamespacedName{Namespace: s.Namespace, Name: s.Spec.BrokerRef.Name}
+	return desired.BrokerOf(s.Namespace, s.Spec.BrokerRef)
 }
 
 // dial returns an admin client for a FelixBroker without connecting yet.

@@ -24,7 +24,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	if err := r.cfg.Client.Get(ctx, req.NamespacedName, object); err != nil {
 		if apierrors.IsNotFound(err) {
 			r.throttle.forget(req.NamespacedName)
-			return ctrl.Result{}, nil
+			return ctrl.Result{}, r.pruneConnections(ctx, req.Namespace)
 		}
 		return ctrl.Result{}, fmt.Errorf("felixstream: read %s: %w", req.NamespacedName, err)
 	}
@@ -47,6 +47,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	}
 	d = r.executeDecision(ctx, s, d, cluster)
 	d = r.reconcileGroups(ctx, s, d, cluster)
+	d = r.withConnections(ctx, s, d)
 	settled, err := r.writeStatus(ctx, s, d)
 	if err != nil {
 		return ctrl.Result{}, err
@@ -121,7 +122,7 @@ func (r *Reconciler) requeueDelay(s *snapshot, d decision) time.Duration {
 		return r.cfg.RetryInterval
 	case s.actual != nil && isCopy(s.actual): // a resync replaces it with a stream that has no owner
 		return r.cfg.RetryInterval
-	case precheck(s) != nil:
+	case precheck(s) != nil && !awaitsGrant(s):
 		return 0 // do not poll, because a fix creates or changes an object, which triggers a reconcile
 	default:
 		h := fnv.New32a()

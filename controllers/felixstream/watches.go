@@ -5,6 +5,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/workqueue"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -61,7 +62,7 @@ func fieldIndexers() map[string]client.IndexerFunc {
 	return map[string]client.IndexerFunc{
 		indexBroker: func(o client.Object) []string {
 			if s := viewOf(o); s != nil {
-				return []string{s.Spec.BrokerRef.Name}
+				return []string{brokerKey(s).String()}
 			}
 			return nil
 		},
@@ -82,7 +83,7 @@ func fieldIndexers() map[string]client.IndexerFunc {
 
 // nameKey returns the index key shared by the FelixStreams of a namespace that use the same stream.
 func nameKey(s *v1alpha1.FelixStream) string {
-	return s.Spec.BrokerRef.Name + "/" + s.WireName().String()
+	return brokerKey(s).String() + "/" + s.WireName().String()
 }
 
 // createdOrDeleted drops all update events except the start of a deletion. No other update can change which FelixStream
@@ -106,7 +107,7 @@ func (r *Reconciler) contendersOf(ctx context.Context, o client.Object) []reconc
 }
 
 func (r *Reconciler) streamsOf(ctx context.Context, o client.Object) []reconcile.Request {
-	return reconcileRequests(r.listOrLog(ctx, o.GetNamespace(), indexBroker, o.GetName()), "")
+	return reconcileRequests(r.listOrLog(ctx, metav1.NamespaceAll, indexBroker, client.ObjectKeyFromObject(o).String()), "")
 }
 
 // listOrLog lists FelixStreams from the informer cache and only logs errors. An error occurs only before the cache has

@@ -3040,10 +3040,17 @@ spec:
                       exactly one of brokerRef and address. Immutable.
                     properties:
                       name:
-                        description: Name of a FelixBroker in the same namespace.
-                          Immutable.
+                        description: Name of the FelixBroker. Immutable.
                         maxLength: 253
                         minLength: 1
+                        type: string
+                      namespace:
+                        description: |-
+                          Namespace of the FelixBroker. Defaults to this object's namespace. A FelixBroker in another namespace must grant the
+                          verb store to the group system:serviceaccounts:NAMESPACE of this object's namespace. Not allowed in a relay pool's
+                          upstream. Immutable.
+                        maxLength: 63
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                         type: string
                     required:
                     - name
@@ -3051,6 +3058,9 @@ spec:
                     x-kubernetes-validations:
                     - message: upstream.brokerRef cannot be changed
                       rule: self == oldSelf
+                    - message: upstream.brokerRef cannot have a namespace; create
+                        the relay pool in the namespace of its upstream, or set upstream.address
+                      rule: '!has(self.__namespace__)'
                   caBundle:
                     description: |-
                       PEM-encoded CA certificates used to verify the upstream's certificate. Required with address and not allowed

@@ -103,13 +103,21 @@ spec:
                 - Adopt
                 type: string
               brokerRef:
-                description: FelixBroker that hosts the stream. It must be in the
-                  same namespace and must not be a relay pool. Immutable.
+                description: FelixBroker that hosts the stream. It must not be a relay
+                  pool. Immutable.
                 properties:
                   name:
-                    description: Name of a FelixBroker in the same namespace. Immutable.
+                    description: Name of the FelixBroker. Immutable.
                     maxLength: 253
                     minLength: 1
+                    type: string
+                  namespace:
+                    description: |-
+                      Namespace of the FelixBroker. Defaults to this object's namespace. A FelixBroker in another namespace must grant the
+                      verb store to the group system:serviceaccounts:NAMESPACE of this object's namespace. Not allowed in a relay pool's
+                      upstream. Immutable.
+                    maxLength: 63
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
@@ -478,8 +486,9 @@ spec:
                     type: string
                 type: object
               tenant:
-                description: TENANT part of the name that clients use, TENANT/NAMESPACE/STREAM.
-                  Defaults to metadata.namespace. Immutable.
+                description: |-
+                  TENANT part of the name that clients use, TENANT/NAMESPACE/STREAM. Defaults to metadata.namespace, which is the
+                  only value allowed with a FelixBroker in another namespace. Immutable.
                 maxLength: 128
                 pattern: ^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$
                 type: string

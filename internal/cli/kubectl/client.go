@@ -12,9 +12,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/rand"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/internal/cli/kubectl/decide"
 	"felix.dev/felix/internal/cli/kubectl/kube"
 )
@@ -37,7 +39,7 @@ type clientFlags struct {
 }
 
 func (f *clientFlags) register(a *app, cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.broker, "broker", "", "FelixBroker to connect to; requires --wire")
+	cmd.Flags().StringVar(&f.broker, "broker", "", "FelixBroker to connect to, as NAME or NAME.NAMESPACE; requires --wire")
 	cmd.Flags().StringVar(&f.wireName, "wire", "", "full name (TENANT/NAMESPACE/NAME) to use instead of a FelixStream or FelixCache; requires --broker")
 	a.registerFlagCompletion(cmd, "broker", a.brokerNames)
 	cmd.Flags().DurationVar(&f.lifetime, "for", time.Hour, "maximum duration; the default applies only to a client pod")
@@ -48,17 +50,23 @@ func (f *clientFlags) register(a *app, cmd *cobra.Command) {
 const connectionHelp = `
 
 The command connects through a port-forward, or runs a temporary client pod if it cannot.
+For a FelixBroker in another namespace, it always runs the pod, in this namespace.
 It authenticates as the ServiceAccount given by --account (default "default"), which needs the
 publish, read, subscribe or manage verb on the FelixStream or FelixCache.`
 
-// resolveClient validates the flags, and resolves the FelixBroker and the stream or cache for a client command.
+// resolveClient validates the flags, and resolves the FelixBroker and the stream or cache for a client command. For
+// another namespace's FelixBroker, it returns nil and sets the client's Connection.
 func (f *clientFlags) resolveClient(ctx context.Context, api *kube.API, account, verb, suffix string, args []string) (*v1alpha1.FelixBroker, decide.Client, error) {
 	c := decide.Client{Verb: verb, Suffix: suffix, Account: account, Lifetime: f.lifetime}
 	c.Account = cmp.Or(c.Account, "default")
 	if f.lifetime < time.Second {
 		return nil, c, usagef("--for must be at least 1s")
 	}
-	broker, kind := f.broker, v1alpha1.StreamKind
+	broker, qualified := desired.ParseConnectionName(f.broker)
+	if !qualified {
+		broker.Namespace = api.Namespace
+	}
+	kind := v1alpha1.StreamKind
 	if verb == "cache" {
 		kind = v1alpha1.CacheKind
 	}
@@ -82,19 +90,39 @@ func (f *clientFlags) resolveClient(ctx context.Context, api *kube.API, account,
 		if err != nil {
 			return nil, c, err
 		}
-		c.Stream, broker = cache.WireName(), cache.Spec.BrokerRef.Name
+		c.Stream, broker = cache.WireName(), desired.BrokerOf(api.Namespace, cache.Spec.BrokerRef)
 	default:
 		s, err := api.Stream(ctx, args[0])
 		if err != nil {
 			return nil, c, err
 		}
-		c.Stream, broker = s.WireName(), s.Spec.BrokerRef.Name
+		c.Stream, broker = s.WireName(), desired.BrokerOf(api.Namespace, s.Spec.BrokerRef)
 	}
-	b, err := api.Broker(ctx, broker)
+	if broker.Namespace != api.Namespace {
+		var err error
+		c.Connection, err = f.readConnection(ctx, api, broker)
+		return nil, c, err
+	}
+	b, err := api.Broker(ctx, broker.Name)
 	if err == nil && b.Spec.State == v1alpha1.StateHibernated {
 		err = &decide.Refusal{Reason: fmt.Sprintf("%s/%s is hibernated", b.Namespace, b.Name), Remedy: "run 'kubectl felix wake' first"}
 	}
 	return b, c, err
+}
+
+// readConnection returns the ConfigMap through which this namespace uses another namespace's FelixBroker.
+func (f *clientFlags) readConnection(ctx context.Context, api *kube.API, broker types.NamespacedName) (*corev1.ConfigMap, error) {
+	if f.via == viaForward {
+		return nil, usagef("--via port-forward requires a FelixBroker in this namespace, but %s is in namespace %s; omit --via", broker.Name, broker.Namespace)
+	}
+	connection, err := api.ConfigMap(ctx, desired.ConnectionName(broker))
+	if _, missing := errors.AsType[*kube.MissingError](err); missing {
+		return nil, &decide.Refusal{
+			Reason: fmt.Sprintf("namespace %s has no ConfigMap %s with the address of FelixBroker %s", api.Namespace, desired.ConnectionName(broker), broker),
+			Remedy: "the operator creates it once a FelixStream or FelixCache here is admitted to those brokers; see 'kubectl felix streams'",
+		}
+	}
+	return connection, err
 }
 
 func accountRemedy(account string) string {
@@ -116,7 +144,7 @@ func (a *app) startClient(ctx context.Context, api *kube.API, b *v1alpha1.FelixB
 	}
 	p.pod = pod
 	w := &waitOptions{timeout: podStartTimeout, timeoutMessage: fmt.Sprintf("pod %s did not start within %s (check 'kubectl get events -n %s --field-selector involvedObject.name=%s')",
-		pod.Name, podStartTimeout, b.Namespace, pod.Name)}
+		pod.Name, podStartTimeout, pod.Namespace, pod.Name)}
 	err = a.poll(ctx, w, "the start of pod "+pod.Name, func(ctx context.Context) (string, bool, error) {
 		now, err := p.progress(ctx)
 		return now.PendingReason, now.Running || now.Ended, err

@@ -6,8 +6,11 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/internal/cli/kubectl/decide"
 	"felix.dev/felix/internal/testkit"
 )
@@ -123,5 +126,29 @@ func TestPubKeepsEmptyLastRecord(t *testing.T) {
 		if r := w.run("pub", "--via=pod", "orders", "one", last); r.status != 0 {
 			t.Errorf("pub: %+v", r)
 		}
+	}
+}
+
+func TestSharedStreamUsesOnlyItsOwnNamespace(t *testing.T) {
+	w := newWorkingEnv(t, nil)
+	var s v1alpha1.FelixStream
+	w.Object("felixstreams", "orders", &s)
+	s.Spec.BrokerRef.Namespace = "platform"
+	testkit.Must(t, w.Put(&s))
+	if r := w.runWith("one\n", "pub", "orders"); r.status == 0 || !strings.Contains(r.stderr, "has no ConfigMap felix.platform") {
+		t.Errorf("publish before the namespace is admitted: got %+v, want an error that names the ConfigMap", r)
+	}
+
+	platform := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: "platform", Name: "felix"}}
+	connection := desired.Connection(platform, &corev1.ConfigMap{}, s.Namespace)
+	connection.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"}
+	testkit.Must(t, w.Put(connection))
+	w.Deny("get felixbrokers", "create pods/portforward")
+	if r := w.runWith("one\n", "pub", "orders"); r.status != 0 || w.Stdin("felix-pub-2") != "one\n" {
+		t.Errorf("publish: got %+v and the input %q, want a client pod that receives the record", r, w.Stdin("felix-pub-2"))
+	}
+	pod := decide.ClientPod(nil, decide.Client{Connection: connection})
+	if got := pod.Spec.Containers[0].Env[0].Value; pod.Namespace != s.Namespace || got != "felix.platform.svc:5000" {
+		t.Errorf("client pod: got the namespace %s and the address %s, want %s and the platform's Service", pod.Namespace, got, s.Namespace)
 	}
 }

@@ -34,7 +34,7 @@ var errLifetimeExceeded = errors.New("the command exceeded its maximum duration;
 // runForwarded runs the client in this process, through a port-forward. It returns false if --via selects a pod, or is
 // auto and the connection fails. Nothing was then read or published, and the caller must run a client pod.
 func (a *app) runForwarded(ctx context.Context, api *kube.API, f *clientFlags, b *v1alpha1.FelixBroker, c decide.Client, in io.Reader) (done bool, _ error) {
-	if f.via == viaPod {
+	if f.via == viaPod || c.Connection != nil {
 		return false, nil
 	}
 	conn, closeAll, err := a.dialForwarded(ctx, api, b, c)

@@ -11,8 +11,10 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/cli/kubectl/decide"
+	"felix.dev/felix/internal/cli/kubectl/kube"
 )
 
 const streamArgumentHelp = "STREAM is a FelixStream, a FelixCache with --cache, or a full name TENANT/NAMESPACE/NAME."
@@ -81,13 +83,24 @@ func (a *app) readWireName(ctx context.Context, name string, cache bool) (wire v
 		if err != nil {
 			return wire, "", err
 		}
-		return c.WireName(), c.Spec.BrokerRef.Name, nil
+		return c.WireName(), c.Spec.BrokerRef.Name, requireLocalBroker(api, c.Spec.BrokerRef, c.WireName())
 	}
 	s, err := api.Stream(ctx, name)
 	if err != nil {
 		return wire, "", err
 	}
-	return s.WireName(), s.Spec.BrokerRef.Name, nil
+	return s.WireName(), s.Spec.BrokerRef.Name, requireLocalBroker(api, s.Spec.BrokerRef, s.WireName())
+}
+
+func requireLocalBroker(api *kube.API, ref v1alpha1.BrokerReference, name v1alpha1.WireName) error {
+	broker := desired.BrokerOf(api.Namespace, ref)
+	if broker.Namespace == api.Namespace {
+		return nil
+	}
+	return &decide.Refusal{
+		Reason: fmt.Sprintf("only the owner of FelixBroker %s can place its shards", broker),
+		Remedy: fmt.Sprintf("run the command with -n %s and the full name %s", broker.Namespace, name),
+	}
 }
 
 func (a *app) moveShardCommand() *cobra.Command {

@@ -28,6 +28,8 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o
 		s.CachesUnknown = true
 		fmt.Fprintf(a.env.Stderr, "cannot list the FelixCaches: %s\n", oneLine(err))
 	}
+	s.Shared, err = api.SharedObjects(ctx, b)
+	s.SharedUnknown = err != nil
 	r, err := decide.PlanRecreate(s)
 	if err != nil {
 		return err
@@ -47,6 +49,9 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o
 	}
 	if r.Discard {
 		spec["storage"] = map[string]any{"whenDeleted": v1alpha1.ClaimDelete}
+	}
+	if r.RetainClaims {
+		spec["storage"] = map[string]any{"whenDeleted": v1alpha1.ClaimRetain}
 	}
 	if len(spec) > 0 {
 		if _, err := api.PatchBroker(ctx, b.Name, map[string]any{"spec": spec}); err != nil {

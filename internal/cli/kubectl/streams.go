@@ -16,6 +16,7 @@ func (a *app) streamsCommand() *cobra.Command {
 		Use: "streams [NAME]", Short: "List FelixStreams and FelixCaches and their health",
 		Long: `List the FelixStreams and FelixCaches of a FelixBroker, or of the whole namespace if NAME is omitted.
 Streams and caches that the brokers store without such an object, in any tenant, follow under UNMANAGED.
+Those of other namespaces' objects follow under SHARED. For another namespace's FelixBroker, NAME is NAME.NAMESPACE.
 
   LED      Number of shards that have a leader.
   IN-SYNC  Number of shards whose replicas are all in sync.
@@ -43,7 +44,14 @@ Streams and caches that the brokers store without such an object, in any tenant,
 		if err != nil { // A Role that predates FelixCaches cannot list them, so show only the streams.
 			fmt.Fprintln(a.env.Stderr, "warning: caches are not shown:", oneLine(err))
 		}
-		unmanaged := a.unmanaged(cmd.Context(), api, brokerName, all, caches)
+		var unmanaged, shared []show.UnmanagedEntry
+		for _, e := range a.unmanaged(cmd.Context(), api, brokerName, all, caches) {
+			if e.Owner == "" {
+				unmanaged = append(unmanaged, e)
+			} else {
+				shared = append(shared, e)
+			}
+		}
 		a.warnOfStaleStatus(cmd.Context(), api, brokerName)
 		if *output == "json" || *output == "yaml" {
 			for i := range all {
@@ -53,9 +61,10 @@ Streams and caches that the brokers store without such an object, in any tenant,
 				v1alpha1.FelixStreamList
 				Caches    []v1alpha1.FelixCache `json:"caches,omitempty"`
 				Unmanaged []show.UnmanagedEntry `json:"unmanaged,omitempty"`
-			}{v1alpha1.FelixStreamList{Items: all}, caches, unmanaged})
+				Shared    []show.UnmanagedEntry `json:"shared,omitempty"`
+			}{v1alpha1.FelixStreamList{Items: all}, caches, unmanaged, shared})
 		}
-		if len(all) > 0 || len(unmanaged) == 0 {
+		if len(all) > 0 || len(unmanaged)+len(shared) == 0 {
 			show.Streams(a.env.Stdout, all, a.env.Now(), *output == "wide")
 		}
 		if len(caches) > 0 {
@@ -65,6 +74,10 @@ Streams and caches that the brokers store without such an object, in any tenant,
 		if len(unmanaged) > 0 {
 			fmt.Fprintln(a.env.Stdout)
 			show.Unmanaged(a.env.Stdout, unmanaged)
+		}
+		if len(shared) > 0 {
+			fmt.Fprintln(a.env.Stdout)
+			show.Shared(a.env.Stdout, shared)
 		}
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/internal/cli/kubectl/kube"
 	"felix.dev/felix/internal/cli/kubectl/show"
 )
@@ -41,6 +42,9 @@ func (a *app) unmanaged(ctx context.Context, api *kube.API, brokerName string, s
 }
 
 func namedOrAllBrokers(ctx context.Context, api *kube.API, name string) ([]v1alpha1.FelixBroker, error) {
+	if _, shared := desired.ParseConnectionName(name); shared {
+		return nil, nil
+	}
 	if name == "" {
 		return api.Brokers(ctx)
 	}
@@ -59,8 +63,11 @@ func (a *app) storedEntries(ctx context.Context, api *kube.API, b *v1alpha1.Feli
 		return nil, err
 	}
 	defer q.close()
-	add := func(kind, name, durability string, shards []admin.Shard) {
+	add := func(kind, name, durability string, owner admin.Owner, shards []admin.Shard) {
 		e := show.UnmanagedEntry{Name: name, Kind: kind, Broker: b.Name, Durability: durability, Shards: len(shards)}
+		if owner.Namespace != "" && owner.Namespace != b.Namespace {
+			e.Owner = owner.Namespace + "/" + owner.Name
+		}
 		for i := range shards {
 			e.Bytes += shards[i].LogBytes
 		}
@@ -73,11 +80,11 @@ func (a *app) storedEntries(ctx context.Context, api *kube.API, b *v1alpha1.Feli
 		}
 		all = nil
 		for _, s := range streams {
-			add("stream", s.Spec.String(), s.Spec.Durability, s.Shards)
+			add("stream", s.Spec.String(), s.Spec.Durability, s.Spec.Owner, s.Shards)
 		}
 		caches, err := c.Caches(ctx, "", "")
 		for _, s := range caches {
-			add("cache", s.Spec.String(), s.Spec.Durability, s.Shards)
+			add("cache", s.Spec.String(), s.Spec.Durability, s.Spec.Owner, s.Shards)
 		}
 		return err
 	})

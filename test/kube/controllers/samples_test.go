@@ -44,7 +44,7 @@ func TestEverySampleIsApplied(t *testing.T) {
 	}
 	var files []string
 	for _, e := range entries {
-		if e.Name() != "kustomization.yaml" && e.Name() != "http" { // those are alternatives, and need other controllers
+		if e.Name() != "kustomization.yaml" && !e.IsDir() { // a directory has alternatives, or needs other controllers or namespaces
 			files = append(files, e.Name())
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -28,7 +29,8 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-const namespace = simcluster.Tenant
+// The streams and caches are in one namespace. Every second one uses the FelixBroker of the other.
+const namespace, sharedNamespace = simcluster.Tenant, "platform"
 
 // testEnv is an API server, the brokers of the FelixBroker fx, and the controllers for streams and caches.
 type testEnv struct {
@@ -54,14 +56,16 @@ func newTestEnv(t *testing.T) *testEnv {
 	e := &testEnv{brokers: simcluster.Start(t, 3).Node("n1").Admin()}
 	e.client, err = client.New(rest, client.Options{Scheme: scheme})
 	testkit.Must(t, err)
-	broker := &v1alpha1.FelixBroker{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "fx"},
-		Spec:       v1alpha1.FelixBrokerSpec{Image: "felix", Storage: &v1alpha1.Storage{Size: resource.MustParse("1Gi")}},
-	}
-	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: desired.OperatorSecretName(broker)}}
-	for _, o := range []client.Object{&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}, broker, secret} {
-		testkit.Must(t, e.client.Create(t.Context(), o))
-	}
+	e.createBroker(t, namespace)
+	e.createBroker(t, sharedNamespace)
+	grant := metav1.ObjectMeta{Namespace: sharedNamespace, Name: "store"}
+	testkit.Must(t, e.client.Create(t.Context(), &rbacv1.Role{
+		ObjectMeta: grant, Rules: []rbacv1.PolicyRule{{APIGroups: []string{"felix.dev"}, Resources: []string{"felixbrokers"}, Verbs: []string{"store"}}},
+	}))
+	testkit.Must(t, e.client.Create(t.Context(), &rbacv1.RoleBinding{
+		ObjectMeta: grant, RoleRef: rbacv1.RoleRef{Kind: "Role", Name: grant.Name},
+		Subjects: []rbacv1.Subject{{Kind: rbacv1.GroupKind, Name: "system:serviceaccounts:" + namespace}},
+	}))
 
 	mgr, err := ctrl.NewManager(rest, ctrl.Options{
 		Scheme: scheme, Metrics: metricsserver.Options{BindAddress: "0"}, Controller: config.Controller{SkipNameValidation: new(true)},
@@ -80,4 +84,16 @@ func newTestEnv(t *testing.T) *testEnv {
 	})
 	t.Cleanup(running.Wait)
 	return e
+}
+
+func (e *testEnv) createBroker(t *testing.T, namespace string) {
+	t.Helper()
+	broker := &v1alpha1.FelixBroker{
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "fx"},
+		Spec:       v1alpha1.FelixBrokerSpec{Image: "felix", Storage: &v1alpha1.Storage{Size: resource.MustParse("1Gi")}},
+	}
+	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: desired.OperatorSecretName(broker)}}
+	for _, o := range []client.Object{&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}, broker, secret} {
+		testkit.Must(t, e.client.Create(t.Context(), o))
+	}
 }

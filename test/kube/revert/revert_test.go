@@ -104,6 +104,9 @@ func (e *testEnv) applyAll(t *testing.T, changes []change, pick func(change) man
 		o.Object = runtime.DeepCopyJSON(pick(c))
 		o.SetNamespace(namespace)
 		o.SetName(fmt.Sprint("change-", i))
+		if i%2 == 1 {
+			testkit.Must(t, unstructured.SetNestedField(o.Object, sharedNamespace, "spec", "brokerRef", "namespace"))
+		}
 		testkit.Must(t, e.client.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(o), client.FieldOwner("test")))
 	}
 	for i := range objects {

@@ -3,10 +3,8 @@ package decide
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -31,6 +29,8 @@ type Client struct {
 	Stream     v1alpha1.WireName
 	Args       []string // arguments of `felix VERB` after the stream name
 	Lifetime   time.Duration
+	// Connection is the ConfigMap that describes another namespace's brokers. It is nil for a FelixBroker in this namespace.
+	Connection *corev1.ConfigMap
 }
 
 // CommandLine returns the arguments to pass to the felix command.
@@ -51,25 +51,53 @@ func (c *Client) podArgs() []string {
 	return args
 }
 
+// clientSite is what a client pod needs to know about its namespace and the brokers.
+type clientSite struct {
+	namespace, broker                     string
+	owner                                 metav1.OwnerReference
+	image, address, audience, caConfigMap string
+	template                              corev1.PodSpec // has the user IDs and scheduling constraints
+}
+
+func siteOf(b *v1alpha1.FelixBroker, connection *corev1.ConfigMap) clientSite {
+	if c := connection; c != nil {
+		broker, _ := desired.ParseConnectionName(c.Name)
+		return clientSite{
+			namespace: c.Namespace, broker: broker.Name,
+			owner: metav1.OwnerReference{APIVersion: "v1", Kind: "ConfigMap", Name: c.Name, UID: c.UID},
+			image: c.Data[desired.ConnectionImage], address: c.Data[desired.ConnectionAddress],
+			audience: c.Data[desired.ConnectionAudience], caConfigMap: c.Name,
+			// The image has a numeric user, which an admission policy may replace with one from the namespace's range.
+			template: corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: new(true)}},
+		}
+	}
+	return clientSite{
+		namespace: b.Namespace, broker: b.Name,
+		owner: metav1.OwnerReference{APIVersion: v1alpha1.GroupVersion.String(), Kind: v1alpha1.BrokerKind, Name: b.Name, UID: b.UID},
+		image: b.Spec.Image, address: desired.ClientAddress(b),
+		audience: desired.Audience(b), caConfigMap: desired.CAName(b),
+		template: desired.PodSpec(b), // the namespace's admission policies already accept the brokers' pods
+	}
+}
+
 // ClientPod returns a pod that runs a client command with the brokers' image, for when a port-forward is unavailable.
 // The pod's only credential is its ServiceAccount token. Running the client in a broker's pod instead would expose the
-// broker's keys and volume.
+// broker's keys and volume. b is nil if c has a Connection.
 func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 	yes, no, grace := true, false, int64(5)
-	// Copy the brokers' user IDs and scheduling constraints, because the namespace's admission policies already accept
-	// them.
-	brokers := desired.PodSpec(b)
+	site := siteOf(b, c.Connection)
+	brokers := &site.template
 	ids := cmp.Or(brokers.SecurityContext, &corev1.PodSecurityContext{})
 	deadline, expires := int64(c.Lifetime/time.Second), int64(3600)
 	const dir = "/var/run/felix"
 	return &corev1.Pod{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
 		ObjectMeta: metav1.ObjectMeta{
-			Name: b.Name + "-" + c.Verb + "-" + c.Suffix, Namespace: b.Namespace,
+			Name: site.broker + "-" + c.Verb + "-" + c.Suffix, Namespace: site.namespace,
 			// A different component label keeps the brokers' Services and policies from selecting this pod.
-			Labels: map[string]string{desired.LabelName: "felix", desired.LabelInstance: b.Name, desired.LabelComponent: "client", desired.LabelManagedBy: "kubectl-felix"},
-			// If the plugin fails to delete the pod, it is garbage-collected with the FelixBroker.
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: v1alpha1.GroupVersion.String(), Kind: v1alpha1.BrokerKind, Name: b.Name, UID: b.UID}},
+			Labels: map[string]string{desired.LabelName: "felix", desired.LabelInstance: site.broker, desired.LabelComponent: "client", desired.LabelManagedBy: "kubectl-felix"},
+			// If the plugin fails to delete the pod, it is garbage-collected with its owner.
+			OwnerReferences: []metav1.OwnerReference{site.owner},
 		},
 		Spec: corev1.PodSpec{
 			RestartPolicy: corev1.RestartPolicyNever, ServiceAccountName: c.Account, AutomountServiceAccountToken: &no,
@@ -80,9 +108,9 @@ func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 				SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 			},
 			Containers: []corev1.Container{{
-				Name: ClientContainer, Image: b.Spec.Image, Args: c.podArgs(), Stdin: c.Stdin, StdinOnce: c.Stdin,
+				Name: ClientContainer, Image: site.image, Args: c.podArgs(), Stdin: c.Stdin, StdinOnce: c.Stdin,
 				Env: []corev1.EnvVar{
-					{Name: "FELIX_ADDR", Value: net.JoinHostPort(desired.ClientServiceName(b)+"."+b.Namespace+".svc", strconv.Itoa(int(desired.QUICPort(b))))},
+					{Name: "FELIX_ADDR", Value: site.address},
 					{Name: "FELIX_TENANT", Value: c.Stream.Tenant},
 					{Name: "FELIX_TOKEN_FILE", Value: dir + "/token"},
 					{Name: "FELIX_CA_FILE", Value: dir + "/ca.crt"},
@@ -98,9 +126,9 @@ func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 				VolumeMounts:             []corev1.VolumeMount{{Name: "felix", MountPath: dir, ReadOnly: true}},
 			}},
 			Volumes: []corev1.Volume{{Name: "felix", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: []corev1.VolumeProjection{
-				{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{Audience: desired.Audience(b), ExpirationSeconds: &expires, Path: "token"}},
+				{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{Audience: site.audience, ExpirationSeconds: &expires, Path: "token"}},
 				{ConfigMap: &corev1.ConfigMapProjection{
-					LocalObjectReference: corev1.LocalObjectReference{Name: desired.CAName(b)}, Items: []corev1.KeyToPath{{Key: "ca.crt", Path: "ca.crt"}},
+					LocalObjectReference: corev1.LocalObjectReference{Name: site.caConfigMap}, Items: []corev1.KeyToPath{{Key: "ca.crt", Path: "ca.crt"}},
 				}},
 			}}}}},
 		},

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -23,6 +24,9 @@ type Recreate struct {
 	// Discard reports that storage.whenDeleted must first be set to Delete. Otherwise terminating PVCs would block the
 	// deletion.
 	Discard bool
+	// RetainClaims reports that storage.whenDeleted must first be set to Retain, because the operator does not delete
+	// other namespaces' records. The command deletes the PVCs itself.
+	RetainClaims bool
 }
 
 // PlanRecreate plans to recreate a FelixBroker. It returns a *Refusal unless quorum loss is confirmed, and the
@@ -39,10 +43,13 @@ func PlanRecreate(s *Snapshot) (Recreate, error) {
 		return Recreate{}, refuse("", "--recreate requires confirmed quorum loss: the operator reports %s/%s as Ready", b.Namespace, b.Name)
 	case !b.HasStorage():
 		return Recreate{}, refuse("run 'kubectl felix recover' for options", "%s/%s has no volumes", b.Namespace, b.Name)
+	case len(s.Shared) > 0 && len(Terminating(s.Claims)) > 0:
+		return Recreate{}, refuse("ask their teams to delete those objects first", "the operator does not discard deleted PVCs that other namespaces use: %s", strings.Join(s.Shared, ", "))
 	}
-	inUse := len(s.Streams) > 0 || len(s.Caches) > 0 || s.CachesUnknown
+	inUse := len(s.Streams) > 0 || len(s.Caches) > 0 || s.CachesUnknown || len(s.Shared) > 0
 	r := Recreate{Object: freshManifest(b), Unprotect: inUse && b.Spec.DeletionPolicy != v1alpha1.BrokerDelete}
 	r.Discard = len(Terminating(s.Claims)) > 0
+	r.RetainClaims = len(s.Shared) > 0 && b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete
 	var pods []string
 	for _, p := range d.Brokers {
 		pods = append(pods, p.Pod)
@@ -67,6 +74,12 @@ func dataLosses(s *Snapshot) (losses []string) {
 		if st := &s.Streams[i]; !st.InDatabase() { // records in PostgreSQL are not lost with the cluster
 			losses = append(losses, fmt.Sprintf("all records of stream %s (%s%s)", st.Name, st.Spec.Durability, reportedSize(st.Status.Bytes)))
 		}
+	}
+	for _, object := range s.Shared {
+		losses = append(losses, "all contents of "+object)
+	}
+	if s.SharedUnknown {
+		losses = append(losses, "all streams and caches of other namespaces, which you may not list")
 	}
 	losses = append(losses, "all streams not managed by a FelixStream, and their records")
 	if s.CachesUnknown {

@@ -27,6 +27,9 @@ type Snapshot struct {
 	// Caches is filled in only for PlanRecreate. CachesUnknown is true if the FelixCaches could not be listed.
 	Caches        []v1alpha1.FelixCache
 	CachesUnknown bool
+	// Shared describes the objects of other namespaces that have data on the brokers. It is filled in like Caches.
+	Shared        []string
+	SharedUnknown bool
 }
 
 // Availability is the state of a broker and its volume.

@@ -3,6 +3,7 @@ package kube
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -79,7 +80,40 @@ func (a *API) Streams(ctx context.Context, broker string) ([]v1alpha1.FelixStrea
 	if err := a.list(ctx, target{resource: streams}, metav1.ListOptions{}, &all); err != nil {
 		return nil, err
 	}
-	return nonNil(slices.DeleteFunc(all.Items, func(s v1alpha1.FelixStream) bool { return broker != "" && s.Spec.BrokerRef.Name != broker }), nil)
+	return nonNil(slices.DeleteFunc(all.Items, func(s v1alpha1.FelixStream) bool { return !a.selects(broker, s.Spec.BrokerRef) }), nil)
+}
+
+// selects reports whether broker, which is empty, NAME or NAME.NAMESPACE, includes a reference in this namespace.
+func (a *API) selects(broker string, ref v1alpha1.BrokerReference) bool {
+	referenced := desired.BrokerOf(a.Namespace, ref)
+	isLocal := referenced.Namespace == a.Namespace
+	return broker == "" || isLocal && broker == ref.Name || broker == desired.ConnectionName(referenced)
+}
+
+// SharedObjects describes the FelixStreams and FelixCaches of other namespaces that have data on a FelixBroker.
+func (a *API) SharedObjects(ctx context.Context, b *v1alpha1.FelixBroker) (described []string, _ error) {
+	everywhere := *a
+	everywhere.Namespace = metav1.NamespaceAll
+	var allStreams v1alpha1.FelixStreamList
+	var allCaches v1alpha1.FelixCacheList
+	err := errors.Join(
+		everywhere.list(ctx, target{resource: streams}, metav1.ListOptions{}, &allStreams),
+		everywhere.list(ctx, target{resource: caches}, metav1.ListOptions{}, &allCaches))
+	add := func(kind string, o *metav1.ObjectMeta, ref v1alpha1.BrokerReference, id string) {
+		isShared := o.Namespace != b.Namespace && ref == v1alpha1.BrokerReference{Namespace: b.Namespace, Name: b.Name}
+		if isShared && id != "" {
+			described = append(described, fmt.Sprintf("%s %s of namespace %s", kind, o.Name, o.Namespace))
+		}
+	}
+	for i := range allStreams.Items {
+		s := &allStreams.Items[i]
+		add("stream", &s.ObjectMeta, s.Spec.BrokerRef, s.Status.StreamID)
+	}
+	for i := range allCaches.Items {
+		c := &allCaches.Items[i]
+		add("cache", &c.ObjectMeta, c.Spec.BrokerRef, c.Status.CacheID)
+	}
+	return described, err
 }
 
 // Cache fetches the named FelixCache.
@@ -102,7 +136,7 @@ func (a *API) Caches(ctx context.Context, broker string) ([]v1alpha1.FelixCache,
 		all.Items[i].ManagedFields = nil
 	}
 	slices.SortFunc(all.Items, func(x, y v1alpha1.FelixCache) int { return strings.Compare(x.Name, y.Name) })
-	return slices.DeleteFunc(all.Items, func(c v1alpha1.FelixCache) bool { return broker != "" && c.Spec.BrokerRef.Name != broker }), nil
+	return slices.DeleteFunc(all.Items, func(c v1alpha1.FelixCache) bool { return !a.selects(broker, c.Spec.BrokerRef) }), nil
 }
 
 func brokerListOptions(broker string) metav1.ListOptions {

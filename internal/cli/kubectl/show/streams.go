@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -72,11 +73,20 @@ func printStreamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now 
 		}
 		row = append(row, bytes, streamProblem(s))
 		if wide {
-			row = append(row, s.Spec.BrokerRef.Name, s.WireName(), formatLeaderCounts(s), age(now, s.CreationTimestamp.Time))
+			row = append(row, brokerName(s), s.WireName(), formatLeaderCounts(s), age(now, s.CreationTimestamp.Time))
 		}
 		t.Row(row...)
 	}
 	fmt.Fprint(w, t)
+}
+
+// brokerName returns NAME, or NAME.NAMESPACE for a FelixBroker in another namespace.
+func brokerName(s *v1alpha1.FelixStream) string {
+	broker := desired.BrokerOf(s.Namespace, s.Spec.BrokerRef)
+	if broker.Namespace == s.Namespace {
+		return broker.Name
+	}
+	return desired.ConnectionName(broker)
 }
 
 func readyStatus(s *v1alpha1.FelixStream) string {

@@ -15,6 +15,16 @@ type UnmanagedEntry struct {
 	Durability string `json:"durability"`
 	Shards     int    `json:"shards"`
 	Bytes      int64  `json:"bytes"`
+	Owner      string `json:"owner,omitempty"` // NAMESPACE/NAME of the owning object, if that is in another namespace
+}
+
+// Shared prints a table of the streams and caches that other namespaces own.
+func Shared(w io.Writer, all []UnmanagedEntry) {
+	t := term.NewKubectlTable("SHARED", "KIND", "DURABILITY", "SHARDS", "BYTES", "BROKER", "OWNER")
+	for _, e := range all {
+		t.Row(e.Name, e.Kind, e.Durability, e.Shards, term.Bytes(e.Bytes), e.Broker, e.Owner)
+	}
+	fmt.Fprint(w, t)
 }
 
 // Unmanaged prints a table of streams and caches that have no Kubernetes object.

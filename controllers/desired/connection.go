@@ -1,0 +1,67 @@
+package desired
+
+import (
+	"cmp"
+	"net"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"felix.dev/felix/api/v1alpha1"
+)
+
+// A namespace cannot mount another namespace's ConfigMaps. If it has streams or caches on another namespace's brokers,
+// it therefore gets a connection ConfigMap for those brokers, and one for each of their relay pools.
+
+// LabelSharedBroker marks a connection ConfigMap. Its value is the name of the FelixBroker that stores the records.
+const LabelSharedBroker = "felix.dev/shared-broker"
+
+// Keys of a connection ConfigMap, which also has the key ca.crt.
+const (
+	ConnectionAddress  = "address"
+	ConnectionAudience = "audience"
+	ConnectionImage    = "image"
+)
+
+// BrokerOf returns the FelixBroker that an object in a namespace references.
+func BrokerOf(namespace string, ref v1alpha1.BrokerReference) types.NamespacedName {
+	return types.NamespacedName{Namespace: cmp.Or(ref.Namespace, namespace), Name: ref.Name}
+}
+
+// ConnectionName returns NAME.NAMESPACE, the name of a FelixBroker's connection ConfigMaps. Neither part can have a dot.
+func ConnectionName(broker types.NamespacedName) string { return broker.Name + "." + broker.Namespace }
+
+// ParseConnectionName is the inverse of ConnectionName.
+func ParseConnectionName(name string) (broker types.NamespacedName, ok bool) {
+	broker.Name, broker.Namespace, ok = strings.Cut(name, ".")
+	return broker, ok
+}
+
+// ClientAddress returns the address at which pods connect to the brokers.
+func ClientAddress(b *v1alpha1.FelixBroker) string {
+	return net.JoinHostPort(ClientServiceName(b)+"."+b.Namespace+".svc", strconv.Itoa(int(QUICPort(b))))
+}
+
+// Connection returns b's connection ConfigMap for a namespace. ca is b's own CA ConfigMap.
+func Connection(b *v1alpha1.FelixBroker, ca *corev1.ConfigMap, namespace string) *corev1.ConfigMap {
+	storing := b.Name
+	if b.IsRelay() && b.Spec.Upstream.BrokerRef != nil {
+		storing = b.Spec.Upstream.BrokerRef.Name
+	}
+	return &corev1.ConfigMap{
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: namespace,
+			Name:      ConnectionName(types.NamespacedName{Namespace: b.Namespace, Name: b.Name}),
+			Labels:    map[string]string{LabelManagedBy: FieldManager, LabelSharedBroker: storing},
+		},
+		Data: map[string]string{
+			caKey:              ca.Data[caKey],
+			ConnectionAddress:  ClientAddress(b),
+			ConnectionAudience: Audience(b),
+			ConnectionImage:    b.Spec.Image,
+		},
+	}
+}
