@@ -40,8 +40,8 @@ func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decisio
 	case callDelete:
 		err = deleteStream(ctx, s, d.condition, cluster)
 	}
+	r.lists.of(brokerKey(s.stream)).evict(wireName(s.stream)) // a failed call may have changed the stream too
 	if err != nil {
-		r.lists.recordChange(brokerKey(s.stream), nil)
 		ctrl.LoggerFrom(ctx).Info("admin API request failed", "broker", s.stream.Spec.BrokerRef.Name,
 			"stream", wireName(s.stream).String(), "error", err.Error())
 		return handleCallError(s, d, classifyError(s.broker, err))
@@ -49,7 +49,6 @@ func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decisio
 	if d.call == callDelete {
 		s.actual = nil
 	}
-	r.lists.recordChange(brokerKey(s.stream), s.actual)
 	r.recordEvent(s.stream, d.event)
 	d.event = nil
 	d.needsFinalizer = d.needsFinalizer && d.call != callDelete

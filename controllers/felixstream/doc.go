@@ -46,8 +46,10 @@
 //   - A stream has the settings that its spec would give a new stream, or MatchesSpec names the differences.
 //   - Every unsupported setting is reported in a condition.
 //   - A condition message does not change while its cause stays the same.
-//   - One request lists all streams of a FelixBroker. The response or error is cached for a few seconds, so an
-//     unreachable cluster does not cost one timeout per stream.
+//   - Creating, changing or deleting a stream reads only that stream. Polls share a list of the FelixBroker's streams,
+//     and read their own stream if the list fails.
+//   - An outage is cached for a few seconds, so an unreachable cluster does not cost one timeout per stream.
+//   - Each FelixBroker and each namespace gets a share of the workers; see package fairqueue.
 //   - A FelixBroker status update enqueues no FelixStream. Streams that wait for their brokers are requeued on a timer.
 //
 // Pausing a FelixBroker does not pause its FelixStreams.

@@ -2,8 +2,6 @@ package felixstream
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,16 +11,17 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// listTTL and errorTTL are how long a cached stream list and a cached error are reused. A stale list is safe, because
-// the brokers reject a change if the stream's incarnation or owner is no longer the observed one.
 const (
-	listTTL  = 3 * time.Second
+	// errorTTL is how long a cluster's failure is reported without another request.
 	errorTTL = 3 * time.Second
-	// staleListTTL is the maximum age of a cached result that is used while a refresh is in flight.
+	// staleListTTL is the maximum age of a list that polls use while a refresh is in flight.
 	staleListTTL = 30 * time.Second
+	// listRetryDelay is how long polls do without a list after a failed request. The request may be too expensive for
+	// the brokers.
+	listRetryDelay = 30 * time.Second
 )
 
-// listCache caches the stream list of each FelixBroker, so that its FelixStreams share one request.
+// listCache has a cachedList for each FelixBroker.
 type listCache struct {
 	clock clock.PassiveClock
 
@@ -30,117 +29,16 @@ type listCache struct {
 	entries map[types.NamespacedName]*cachedList
 }
 
-// cachedList is the last stream list or error of one cluster.
-type cachedList struct {
-	fetchMu sync.Mutex // held during the request; acquired before mu
-
-	mu         sync.Mutex // guards the fields below; not held during I/O
-	fetchedAt  time.Time  // when the result was fetched; zero if there is none or it was invalidated
-	streams    map[admin.Name]admin.Stream
-	err        error
-	numChanges int // changes made by the controller; an increase during a fetch marks the result as stale
-}
-
 func newListCache(c clock.PassiveClock) *listCache {
 	return &listCache{clock: c, entries: map[types.NamespacedName]*cachedList{}}
 }
 
-// get returns a stream, or nil if it does not exist. It calls fetch if the cached list has expired.
-func (p *listCache) get(ctx context.Context, broker types.NamespacedName, name admin.Name,
-	fetch func(context.Context) ([]admin.Stream, error),
-) (*admin.Stream, error) {
-	o := p.entry(broker)
-	if s, ok, err := o.lookup(name, p.clock.Now(), listTTL, errorTTL); ok {
-		return s, err
-	}
-	if !o.fetchMu.TryLock() {
-		// A refresh is in flight. Use older data, so that an unresponsive cluster blocks only one worker.
-		if s, ok, err := o.lookup(name, p.clock.Now(), staleListTTL, staleListTTL); ok {
-			return s, err
-		}
-		o.fetchMu.Lock()
-	}
-	defer o.fetchMu.Unlock()
-	if s, ok, err := o.lookup(name, p.clock.Now(), listTTL, errorTTL); ok {
-		return s, err // another worker refreshed the list while this one waited for fetchMu
-	}
-	before := o.changeCount()
-	streams, err := fetch(ctx)
-	o.store(streams, err, before, p.clock.Now())
-	for i := range streams {
-		if streams[i].Spec.Name == name {
-			return &streams[i], err
-		}
-	}
-	return nil, err
-}
-
-// last returns the streams or the error of the latest request, whatever its age.
-func (p *listCache) last(broker types.NamespacedName) ([]admin.Stream, error) {
-	o := p.entry(broker)
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return slices.Collect(maps.Values(o.streams)), o.err
-}
-
-// lookup returns the cached stream or error. It returns false if the cached result has expired.
-func (o *cachedList) lookup(name admin.Name, now time.Time, maxAge, maxErrorAge time.Duration) (*admin.Stream, bool, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	ttl := maxAge
-	if o.err != nil {
-		ttl = maxErrorAge
-	}
-	if o.fetchedAt.IsZero() || now.Sub(o.fetchedAt) > ttl {
-		return nil, false, nil
-	}
-	if s, ok := o.streams[name]; ok {
-		return &s, true, o.err
-	}
-	return nil, true, o.err
-}
-
-// store caches the result of a list request. The before parameter is the value of numChanges when the request started.
-// If a stream has changed since then, the result may be stale and expires immediately.
-func (o *cachedList) store(streams []admin.Stream, err error, before int, now time.Time) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.fetchedAt, o.err = now, err
-	o.streams = make(map[admin.Name]admin.Stream, len(streams))
-	for i := range streams {
-		o.streams[streams[i].Spec.Name] = streams[i]
-	}
-	if o.numChanges != before {
-		o.fetchedAt = time.Time{}
-	}
-}
-
-func (o *cachedList) changeCount() int {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.numChanges
-}
-
-// recordChange updates the cached list with a created or updated stream. Callers pass a nil stream after a deletion or
-// an error, which invalidates the list.
-func (p *listCache) recordChange(broker types.NamespacedName, s *admin.Stream) {
-	o := p.entry(broker)
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.numChanges++
-	if s == nil || o.streams == nil {
-		o.fetchedAt = time.Time{}
-		return
-	}
-	o.streams[s.Spec.Name] = *s
-}
-
-func (p *listCache) entry(broker types.NamespacedName) *cachedList {
+func (p *listCache) of(broker types.NamespacedName) *cachedList {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := p.entries[broker]
 	if o == nil {
-		o = &cachedList{}
+		o = &cachedList{clock: p.clock}
 		p.entries[broker] = o
 	}
 	return o
@@ -150,4 +48,110 @@ func (p *listCache) forget(broker types.NamespacedName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.entries, broker)
+}
+
+type listFunc func(context.Context) ([]admin.Stream, error)
+
+// cachedList is the last stream list of one cluster, and its last outage. Only age causes a new request. A change evicts
+// its own stream and leaves the others, so the number of lists does not depend on the number of changes.
+type cachedList struct {
+	clock clock.PassiveClock
+
+	fetchMu sync.Mutex // held during a list request; acquired before mu
+
+	mu        sync.Mutex                   // guards the fields below; not held during I/O
+	fetchedAt time.Time                    // when the last list request ended
+	err       error                        // of that request
+	streams   []admin.Stream               // its result, which is never modified
+	current   map[admin.Name]*admin.Stream // those of streams that were not evicted
+	// evicted has the streams that were evicted during the request in flight, whose response may be older. It is nil
+	// between requests.
+	evicted  map[admin.Name]bool
+	outage   error
+	outageAt time.Time
+}
+
+// poll returns a listed stream, or nil if the caller must read it from the brokers. It calls fetch if the list is
+// older than maxAge. It never waits for another caller's request, so a slow list occupies only one worker.
+func (o *cachedList) poll(ctx context.Context, name admin.Name, maxAge time.Duration, fetch listFunc) *admin.Stream {
+	if !o.isFresh(maxAge, listRetryDelay) && o.fetchMu.TryLock() {
+		o.refresh(ctx, maxAge, listRetryDelay, fetch)
+		o.fetchMu.Unlock()
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	listed := o.current[name]
+	if listed == nil || o.clock.Since(o.fetchedAt) > max(maxAge, staleListTTL) {
+		return nil
+	}
+	return new(*listed)
+}
+
+// all returns every stream, from a list that is no older than maxAge. The caller must not modify the result.
+func (o *cachedList) all(ctx context.Context, maxAge time.Duration, fetch listFunc) ([]admin.Stream, error) {
+	o.fetchMu.Lock()
+	defer o.fetchMu.Unlock()
+	o.refresh(ctx, maxAge, errorTTL, fetch)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.streams, o.err
+}
+
+func (o *cachedList) isFresh(maxAge, maxErrorAge time.Duration) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.err != nil {
+		maxAge = maxErrorAge
+	}
+	return !o.fetchedAt.IsZero() && o.clock.Since(o.fetchedAt) <= maxAge
+}
+
+// refresh replaces an expired result. o.fetchMu must be held.
+func (o *cachedList) refresh(ctx context.Context, maxAge, maxErrorAge time.Duration, fetch listFunc) {
+	if o.isFresh(maxAge, maxErrorAge) {
+		return
+	}
+	o.mu.Lock()
+	o.evicted = map[admin.Name]bool{}
+	o.mu.Unlock()
+
+	streams, err := fetch(ctx)
+
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.fetchedAt, o.err = o.clock.Now(), err
+	o.streams, o.current = streams, make(map[admin.Name]*admin.Stream, len(streams))
+	for i := range streams {
+		if name := streams[i].Spec.Name; !o.evicted[name] {
+			o.current[name] = &streams[i]
+		}
+	}
+	o.evicted = nil
+}
+
+// evict removes a stream from the list, because the caller has changed it or has seen a later state.
+func (o *cachedList) evict(name admin.Name) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.current, name)
+	if o.evicted != nil {
+		o.evicted[name] = true
+	}
+}
+
+// recordOutage stores the error of a request that would have failed for any stream.
+func (o *cachedList) recordOutage(err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.outage, o.outageAt = err, o.clock.Now()
+}
+
+// recentOutage returns the error that recordOutage stored within errorTTL, or nil if there is none.
+func (o *cachedList) recentOutage() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.clock.Since(o.outageAt) > errorTTL {
+		return nil
+	}
+	return o.outage
 }

@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"felix.dev/felix/api/v1alpha1"
-	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/fleet"
 )
@@ -68,20 +67,4 @@ func (r *Reconciler) dial(ctx context.Context, b *v1alpha1.FelixBroker) (fleet.C
 			CA: secret.Data["ca.crt"], Certificate: secret.Data[corev1.TLSCertKey], Key: secret.Data[corev1.TLSPrivateKeyKey],
 		},
 	})
-}
-
-func (r *Reconciler) fetchStream(ctx context.Context, s *snapshot, cluster fleet.Cluster) {
-	actual, err := r.lists.get(ctx, brokerKey(s.stream), wireName(s.stream), func(ctx context.Context) ([]admin.Stream, error) {
-		return cluster.Streams(ctx, "", "")
-	})
-	if m := s.broker.Spec.Mirror; err == nil && actual == nil && isMirrored(m, wireName(s.stream)) {
-		var all []admin.Stream
-		all, err = r.lists.last(brokerKey(s.stream))
-		s.site = siteOf(m, all)
-	}
-	if err != nil {
-		s.brokerProblem = unavailableProblem(s.broker, err)
-		return
-	}
-	s.actual = actual
 }

@@ -119,7 +119,7 @@ func (r *Reconciler) requeueDelay(s *snapshot, d decision) time.Duration {
 	case s.stream.DeletionTimestamp != nil && terminatingFor(s) > fastRetryPeriod:
 		return slowRetryInterval
 	case d.retry:
-		return r.cfg.RetryInterval
+		return r.retryDelay(s)
 	case s.actual != nil && isCopy(s.actual): // a resync replaces it with a stream that has no owner
 		return r.cfg.RetryInterval
 	case precheck(s) != nil && !awaitsGrant(s):

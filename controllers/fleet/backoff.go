@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Healthy brokers respond within fastTimeout. Slower reads and all mutating calls must acquire a slot in a small
+// Healthy brokers respond within fastTimeout. Slower reads and most mutating calls must acquire a slot in a small
 // semaphore, and unresponsive pods are retried with exponential backoff. Unhealthy clusters therefore cannot occupy
 // every reconcile worker for longer than fastTimeout.
 
@@ -78,6 +78,25 @@ func (c *clusterClient) acquireSlot(k callKind) bool {
 	}
 	l.slotUsers[k]++
 	return true
+}
+
+// isPrompt reports whether the cluster has just completed a change quickly. Its next change needs no slot. Otherwise a few
+// healthy clusters with long series of overlapping changes would hold every slot until the series end.
+func (c *clusterClient) isPrompt(now time.Time) bool {
+	l := c.pool
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return now.Before(l.promptUntil)
+}
+
+func (c *clusterClient) recordChangeDuration(began, now time.Time) {
+	l := c.pool
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.promptUntil = time.Time{}
+	if now.Sub(began) < c.cfg.fastTimeout() {
+		l.promptUntil = now.Add(c.cfg.fastTimeout())
+	}
 }
 
 func (c *clusterClient) releaseSlot(k callKind) {

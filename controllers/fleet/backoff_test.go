@@ -41,7 +41,8 @@ func (p *pipes) Close() error   { p.once.Do(func() { close(p.done) }); return ni
 func (p *pipes) Addr() net.Addr { return &net.UnixAddr{} }
 
 // unresponsiveEnv simulates single-pod FelixBrokers. Pods named good-N respond, except for good-0-mute-N, which reads
-// requests but never responds. All other pods accept connections and send nothing.
+// requests but never responds. good-0-busy-N takes 100 ms, and no pod completes a list of streams. All other pods accept
+// connections and send nothing.
 type unresponsiveEnv struct {
 	t     *testing.T
 	ca    *authority
@@ -59,7 +60,10 @@ func newUnresponsiveEnv(t *testing.T, cfg Config) *unresponsiveEnv {
 	s := &unresponsiveEnv{t: t, ca: newAuthority(t, "first"), good: &pipes{conns: make(chan net.Conn), done: make(chan struct{})}, dials: map[string]int{}}
 	s.id = s.ca.operator()
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasPrefix(r.Host, "good-0-mute") {
+		if strings.HasPrefix(r.Host, "good-0-busy") {
+			time.Sleep(100 * time.Millisecond)
+		}
+		if strings.HasPrefix(r.Host, "good-0-mute") || r.URL.Path == "/v1/streams" {
 			_, _ = io.Copy(io.Discard, r.Body) // the server detects a disconnect only after reading the body
 			<-r.Context().Done()
 			panic(http.ErrAbortHandler) // returning would send a response
@@ -272,6 +276,46 @@ func TestConcurrentMutationsAreLimited(t *testing.T) {
 		one.Wait()
 		if err := s.cluster("good-0", "good-0-0").BalanceLeaders(t.Context(), "r"); err != nil {
 			t.Errorf("afterwards: %v", err)
+		}
+	})
+}
+
+var orders = admin.Name{Tenant: "team", Namespace: "default", Stream: "orders"}
+
+func TestSlowListDoesNotDelayOtherReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newUnresponsiveEnv(t, Config{}).cluster("good-0", "good-0-0")
+		if _, err := c.Streams(t.Context(), "", ""); !IsUnreachable(err) {
+			t.Fatalf("list: got %v, want a timeout", err)
+		}
+		if _, err := c.Stream(t.Context(), orders); err != nil {
+			t.Errorf("read after the list timed out: got %v, want no error", err)
+		}
+	})
+}
+
+func TestBulkChangeHoldsNoSlotAndReusesConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const workers = 4
+		s := newUnresponsiveEnv(t, Config{Slow: 1})
+		var bulk sync.WaitGroup
+		for range workers {
+			bulk.Go(func() {
+				for range 20 {
+					if _, err := s.cluster("good-0", "good-0-busy-0").UpdateStream(t.Context(), orders, admin.StreamChange{}); err != nil {
+						t.Errorf("one of many changes: %v", err)
+					}
+					time.Sleep(time.Millisecond)
+				}
+			})
+		}
+		time.Sleep(time.Second)
+		if err := s.cluster("good-1", "good-1-0").BalanceLeaders(t.Context(), "r"); err != nil {
+			t.Errorf("another cluster's change: got %v, want no error", err)
+		}
+		bulk.Wait()
+		if got := s.dials["good-0-busy-0"]; got > workers {
+			t.Errorf("connections of %d workers: got %d, want one each", workers, got)
 		}
 	})
 }

@@ -18,11 +18,26 @@ type Caches interface {
 var _, _ Caches = (*clusterClient)(nil), (*admin.Client)(nil)
 
 func (c *clusterClient) Caches(ctx context.Context, tenant, namespace string) (caches []admin.Cache, err error) {
-	err = c.read(ctx, func(ctx context.Context, a *admin.Client) error {
+	err = c.forLists().read(ctx, func(ctx context.Context, a *admin.Client) error {
 		caches, err = a.Caches(ctx, tenant, namespace)
 		return err
 	})
 	return caches, err
+}
+
+// cacheReader is implemented by a Caches that can read one cache. Other packages implement Caches without it.
+type cacheReader interface {
+	Cache(ctx context.Context, name admin.CacheName) (admin.Cache, error)
+}
+
+var _, _ cacheReader = (*clusterClient)(nil), (*admin.Client)(nil)
+
+func (c *clusterClient) Cache(ctx context.Context, name admin.CacheName) (cache admin.Cache, err error) {
+	err = c.read(ctx, func(ctx context.Context, a *admin.Client) error {
+		cache, err = a.Cache(ctx, name)
+		return err
+	})
+	return cache, err
 }
 
 func (c *clusterClient) CreateCache(ctx context.Context, spec admin.CacheSpec, requestID string) (cache admin.Cache, created bool, err error) {
@@ -68,6 +83,23 @@ func (e cacheEntries) Streams(ctx context.Context, tenant, namespace string) ([]
 		entries[i] = caches[i].Entry()
 	}
 	return entries, err
+}
+
+func (e cacheEntries) Stream(ctx context.Context, name admin.Name) (admin.Stream, error) {
+	if reader, ok := e.caches.(cacheReader); ok {
+		c, err := reader.Cache(ctx, name.CacheName())
+		return c.Entry(), err
+	}
+	entries, err := e.Streams(ctx, name.Tenant, name.Namespace)
+	if err != nil {
+		return admin.Stream{}, err
+	}
+	for i := range entries {
+		if entries[i].Spec.Name == name {
+			return entries[i], nil
+		}
+	}
+	return admin.Stream{}, &admin.Error{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Message: "the cache does not exist"}
 }
 
 func (e cacheEntries) CreateStream(ctx context.Context, spec admin.StreamSpec, requestID string) (admin.Stream, bool, error) {

@@ -47,17 +47,21 @@ func (c *clusterClient) read(ctx context.Context, request call) error {
 	return err
 }
 
-// mutate performs a mutating call. It fails with errNoFreeSlot if too many clusters have changes in flight.
+// mutate performs a mutating call. It fails with errNoFreeSlot if too many clusters have changes in flight that may
+// be slow.
 func (c *clusterClient) mutate(ctx context.Context, change call) error {
 	began := time.Now()
 	if err := c.checkBackoff(changeCall, began); err != nil {
 		return err
 	}
-	if !c.acquireSlot(changeCall) {
-		return &UnreachableError{Broker: c.target.Broker, Because: errNoFreeSlot}
+	if !c.isPrompt(began) {
+		if !c.acquireSlot(changeCall) {
+			return &UnreachableError{Broker: c.target.Broker, Because: errNoFreeSlot}
+		}
+		defer c.releaseSlot(changeCall)
 	}
-	defer c.releaseSlot(changeCall)
 	err := c.tryEach(ctx, change, c.cfg.ChangeTimeout, c.cfg.ChangeTimeout+c.cfg.AttemptTimeout)
+	c.recordChangeDuration(began, time.Now())
 	if !sleep.Abandoned(ctx) {
 		c.recordResult(changeCall, began, time.Now(), err)
 	}
@@ -83,6 +87,9 @@ func (c *clusterClient) tryEach(ctx context.Context, call call, attemptTimeout, 
 			brokerErr = err
 		case !responded:
 			unreachable.Attempts = append(unreachable.Attempts, Attempt{Pod: pod, Err: err})
+			if errors.Is(err, context.DeadlineExceeded) {
+				c.pool.http.CloseIdleConnections() // each connection to a deleted pod would time out in turn
+			}
 		default: // keep only the first broker error
 		}
 		if sleep.Abandoned(ctx) {

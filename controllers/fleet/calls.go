@@ -65,8 +65,16 @@ func (c *clusterClient) SetCluster(ctx context.Context, change admin.ClusterChan
 	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error { return a.SetCluster(ctx, change, requestID) })
 }
 
+// forLists returns a client with its own backoff. A long list can time out on every pod of a cluster that serves all
+// other requests.
+func (c *clusterClient) forLists() *clusterClient {
+	scoped := *c
+	scoped.backoffScope = "lists "
+	return &scoped
+}
+
 func (c *clusterClient) Streams(ctx context.Context, tenant, namespace string) (streams []admin.Stream, err error) {
-	err = c.read(ctx, func(ctx context.Context, a *admin.Client) error {
+	err = c.forLists().read(ctx, func(ctx context.Context, a *admin.Client) error {
 		streams, err = a.Streams(ctx, tenant, namespace)
 		return err
 	})

@@ -12,6 +12,7 @@
 //     that responded, or with the first pod that was not tried.
 //   - Unresponsive clusters cannot occupy all workers. A read first times out after a third of Config.AttemptTimeout.
 //     At most Config.Slow clusters may have longer reads in flight, and at most as many may have changes in flight.
+//     A cluster that has just completed a change within that first timeout does not count.
 //   - If all pods of a Target are unresponsive, calls return the last error during an exponential backoff of 5 seconds
 //     to 5 minutes. A different or reordered pod list, as when a pod becomes ready, is tried immediately.
 //   - The memory used by responses, including their decoded form, is limited per request and in total.

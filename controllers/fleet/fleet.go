@@ -56,6 +56,10 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// maxIdleConns returns the number of connections to keep for a FelixBroker. It covers one controller's workers, because
+// a TLS handshake costs more than the request that it serves.
+func (c Config) maxIdleConns() int { return 2*c.Slow + 2 }
+
 // Fleet is the Dialer for real brokers. For each FelixBroker, it pools connections and remembers the pod that responded
 // last.
 type Fleet struct {
@@ -77,6 +81,8 @@ type connPool struct {
 	// slotUsers counts this FelixBroker's calls in flight by kind. Calls of one kind share one token in Fleet.slots.
 	slotUsers [numCallKinds]int
 	backoffs  map[string]*backoffState
+	// promptUntil is the time until which changes need no slot, because the last one ended within fastTimeout.
+	promptUntil time.Time
 }
 
 // New returns a Fleet. The caller must call Close when it is done.
@@ -124,8 +130,8 @@ func (f *Fleet) poolFor(target Target) (*connPool, error) {
 			DialContext:         f.dial,
 			TLSClientConfig:     config,
 			TLSHandshakeTimeout: f.cfg.AttemptTimeout,
-			MaxIdleConnsPerHost: 1,
-			MaxIdleConns:        4,
+			MaxIdleConnsPerHost: f.cfg.maxIdleConns(),
+			MaxIdleConns:        f.cfg.maxIdleConns(),
 			IdleConnTimeout:     time.Minute,
 		}},
 		// Brokers never redirect, so a redirect comes from another server and must not be followed.
