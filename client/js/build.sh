@@ -7,7 +7,7 @@ cd "$(dirname "$0")"
 embedded=../../broker/internal/protocol/httpapi/felix.js
 # Each further entry point @felix/client/NAME is built from src/NAME.ts to NAME.js, and is listed in package.json. It
 # imports the client as "@felix/client", so that an application has one copy of each class.
-entries=(server)
+entries=(react server)
 packages=../../test/interop/browser/node_modules
 
 # GNU tsort fails on a cycle, and names its modules. Type imports count too.

@@ -18,12 +18,27 @@ export type OperationKind = "read" | "write" | "table";
 export interface Watcher {
   /** Receives each failure to connect. */
   onFailure?(error: Error): void;
+  /** Runs when the broker has accepted a token, before any request uses it. */
+  onAuthenticated?(): void;
+}
+
+/** Returns the WebSocket's URL, or undefined for a path on a server that renders a page, where no origin completes it. */
+function socketUrl(given: string | URL): string | undefined {
+  const page = (globalThis.location as Location | undefined)?.href;
+  if (page === undefined && String(given).startsWith("/")) {
+    return undefined;
+  }
+  const url = new URL(given, page);
+  if (!/^(http|ws)s?:$/.test(url.protocol)) {
+    throw new TypeError(`url ${url.href} must start with http://, https://, ws:// or wss://`);
+  }
+  return `${url.protocol.replace("http", "ws")}//${url.host}${url.pathname.replace(/(\/v1\/websocket)?\/?$/, "")}/v1/websocket`;
 }
 
 /** @internal Provides an authenticated socket. It connects on demand, reconnects with backoff and renews the token. */
 export class Connection {
   readonly #options: ClientOptions;
-  readonly #url: string;
+  readonly #url: string | undefined;
   readonly #closer = new AbortController();
   readonly #changed = new Condition();
   readonly #operations = new Map<AbortController, OperationKind>();
@@ -34,6 +49,9 @@ export class Connection {
   #user = new AbortController();
   /** The user's subject in the token and at the broker. The first needs a JWT, and older brokers do not report the second. */
   #subjects: { token?: string; broker?: string } = {};
+  /** Whether a broker has accepted a token of the user. */
+  #authenticated = false;
+  #disconnectsWhenIdle = false;
   /** Resolves when all queued connection attempts and renewals have finished. */
   #authentications: Promise<unknown> = Promise.resolve();
   #latestRenewal = { number: 0, done: Promise.resolve() };
@@ -60,11 +78,7 @@ export class Connection {
   renewals = 0;
 
   constructor(options: ClientOptions) {
-    const url = new URL(options.url, (globalThis.location as Location | undefined)?.href);
-    if (!/^(http|ws)s?:$/.test(url.protocol)) {
-      throw new TypeError(`url ${url.href} must start with http://, https://, ws:// or wss://`);
-    }
-    this.#url = `${url.protocol.replace("http", "ws")}//${url.host}${url.pathname.replace(/(\/v1\/websocket)?\/?$/, "")}/v1/websocket`;
+    this.#url = socketUrl(options.url);
     this.#options = options;
     globalThis.addEventListener?.("online", () => this.#onOnline(), { signal: this.#closer.signal });
     globalThis.addEventListener?.("offline", () => this.#probe(), { signal: this.#closer.signal });
@@ -73,6 +87,18 @@ export class Connection {
   /** Aborts when the current user is replaced or signs out. */
   get user(): AbortSignal {
     return this.#user.signal;
+  }
+
+  /** Reports whether a broker has accepted a token of the current user, and that user is known not to be this one. */
+  hasOtherUser(user: string): boolean {
+    const subjects = [this.#subjects.token, this.#subjects.broker].filter((subject) => subject !== undefined);
+    return this.#authenticated && subjects.length > 0 && !subjects.includes(user);
+  }
+
+  /** Closes the sockets as soon as no operation is running. A later operation connects again. */
+  disconnectWhenIdle(): void {
+    this.#disconnectsWhenIdle = true;
+    this.#disconnectIfIdle();
   }
 
   /** Calls the watcher until the signal aborts. */
@@ -87,11 +113,13 @@ export class Connection {
   async run<T>(controller: AbortController, operation: () => Promise<T>, kind: OperationKind): Promise<T> {
     this.#closer.signal.throwIfAborted();
     controller.signal.throwIfAborted();
+    this.#requireUrl();
     this.#operations.set(controller, kind);
     try {
       return await operation();
     } finally {
       this.#operations.delete(controller);
+      this.#disconnectIfIdle();
     }
   }
 
@@ -136,6 +164,7 @@ export class Connection {
         unattributed.forEach((controller) => controller.abort(error));
       }
       this.#requestedRenewals--;
+      this.#disconnectIfIdle();
       this.#changed.notify();
     }
   }
@@ -171,6 +200,28 @@ export class Connection {
     this.#sockets.forEach((socket) => socket.close(error.message));
   }
 
+  #requireUrl(): string {
+    if (this.#url === undefined) {
+      throw new TypeError(`url ${String(this.#options.url)} is relative, which works only in a page; use one such as https://felix.example.com`);
+    }
+    return this.#url;
+  }
+
+  #disconnectIfIdle(): void {
+    const isIdle = this.#operations.size === 0 && this.#requestedRenewals === 0 && !this.#connecting;
+    if (this.#disconnectsWhenIdle && isIdle) {
+      this.#disconnectsWhenIdle = false;
+      this.#sockets.forEach((socket) => socket.close("the client is idle"));
+      this.#forgetFailures();
+    }
+  }
+
+  /** Lets the next connection attempt start at once. */
+  #forgetFailures(): void {
+    this.#failures = 0;
+    this.#lost = undefined;
+  }
+
   #operationsOf(...kinds: OperationKind[]): AbortController[] {
     return [...this.#operations].filter(([, kind]) => kinds.includes(kind)).map(([controller]) => controller);
   }
@@ -185,8 +236,7 @@ export class Connection {
   }
 
   #onOnline(): void {
-    this.#failures = 0;
-    this.#lost = undefined;
+    this.#forgetFailures();
     this.#hurry.notify();
     this.#reachable.notify();
     this.#probe();
@@ -199,8 +249,7 @@ export class Connection {
   /** Ends the user's operations. The next operation calls the token function again, without a backoff. */
   #signOut(): void {
     this.#endUser(clientError("signed_out", "fatal", "the user is signed out, because the token function returned null"));
-    this.#failures = 0;
-    this.#lost = undefined;
+    this.#forgetFailures();
   }
 
   /** Ends the previous user's operations and sockets. `keep` is a socket of the new user. */
@@ -208,6 +257,7 @@ export class Connection {
     this.#user.abort(error);
     this.#user = new AbortController();
     this.#subjects = {};
+    this.#authenticated = false;
     this.#abortOperations(error);
     this.#sockets.forEach((socket) => socket !== keep && socket.close(error.message));
   }
@@ -267,6 +317,7 @@ export class Connection {
       }
     }
     this.#connecting = false;
+    this.#disconnectIfIdle();
     this.#changed.notify();
   }
 
@@ -309,7 +360,7 @@ export class Connection {
 
   async #open(token: string): Promise<void> {
     this.#closer.signal.throwIfAborted();
-    const socket = new Socket(this.#url);
+    const socket = new Socket(this.#requireUrl());
     this.#sockets.add(socket);
     socket.closed.addEventListener("abort", () => {
       this.#sockets.delete(socket);
@@ -340,6 +391,8 @@ export class Connection {
       const { subject, features = [] } = await socket.start({ op: "auth", tenant: this.#options.tenant, token }).ended;
       socket.features = features;
       this.#identify(token, socket, subject);
+      this.#authenticated = true;
+      this.#watchers.forEach((watcher) => watcher.onAuthenticated?.());
     } catch (error) {
       // The broker does not say why it rejects a token.
       if (error instanceof FelixError && error.code === "unauthenticated" && claimsOf(token).expiry < Date.now()) {

@@ -6,6 +6,7 @@ import { bindMembers } from "./proxy.js";
 import type { Publisher } from "./publisher.js";
 import { decodeEvent, decodeLatest, decodeRecord, decodeWithSynced, type Gap, type LatestEvent, type StreamEvent, type StreamRecord, type Synced } from "./records.js";
 import type { Requester } from "./requests.js";
+import { emptyStore, tableStore, type TableStore } from "./store.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
 import { Table } from "./table.js";
 import type { Receipt } from "./types.js";
@@ -57,6 +58,14 @@ export interface TableOptions extends KeyFilter {
   signal?: AbortSignal | undefined;
 }
 
+export interface TableStoreOptions extends Omit<TableOptions, "signal"> {
+  /**
+   * The signed-in user, as in the subject of their tokens. The store never has rows that were read with another user's token.
+   * If the option is present but null or undefined, the user is signed out and the store is empty.
+   */
+  user?: string | null | undefined;
+}
+
 export interface PublishOptions {
   /** Selects the shard, and is stored with the record. */
   key?: Bytes | undefined;
@@ -75,6 +84,7 @@ type AnyOptions = Partial<Omit<LatestOptions, "last"> & SyncedOptions & Pick<Tab
 const LATEST_BUFFER_BYTES = 16_384;
 /** A table never leaves events in its buffer, and loads faster with more credit. */
 const TABLE_BUFFER_BYTES = 65_536;
+const TABLE_OPTIONS = "key keyPrefix interval followRetention maxBytes bufferBytes";
 const MAX_INTERVAL_MS = 3_600_000;
 
 /** Validates a subscription's options, and returns its query string. */
@@ -147,9 +157,28 @@ export class Stream {
 
   /** Opens a map of each matching key's current record, which follows the stream until it is closed. */
   table(options: TableOptions = {}): Table {
-    checkOptions(options, "key keyPrefix interval followRetention maxBytes bufferBytes signal");
+    checkOptions(options, `${TABLE_OPTIONS} signal`);
     const { maxBytes, bufferBytes = TABLE_BUFFER_BYTES, signal } = options;
     return new Table(this.#connection, `${this.#path}/events${eventsQuery({ ...options, latestPerKey: true })}`, { bufferBytes, signal }, maxBytes);
+  }
+
+  /**
+   * Returns a table for a user interface, without contacting the broker. It opens with its first listener and closes after
+   * its last. Stores with equal options share one table, which reopens when the client has a new user.
+   */
+  tableStore(options: TableStoreOptions = {}): TableStore {
+    checkOptions(options, `${TABLE_OPTIONS} user`);
+    const { user, ...rest } = options;
+    if (typeof (user ?? "") !== "string") {
+      throw new TypeError("user must be the subject of the user's tokens as a string, or null");
+    }
+    if ("user" in options && !user) {
+      return emptyStore;
+    }
+    const { key, keyPrefix, ...settings } = rest;
+    const given = Object.entries(settings).filter(([, value]) => value !== undefined);
+    const selection = `${this.#path}${eventsQuery({ key, keyPrefix })} ${given.sort().join()}`;
+    return tableStore(this.#connection, user ?? undefined, selection, () => this.table(rest));
   }
 
   /** Returns a key's current record, or undefined if the key is absent or deleted. */

@@ -1,5 +1,6 @@
 import { type Bytes } from "./encoding.js";
 import { type Gap, type LatestEvent, type StreamEvent, type StreamRecord, type Synced } from "./records.js";
+import { type TableStore } from "./store.js";
 import { type FollowOptions, Subscription } from "./subscription.js";
 import { Table } from "./table.js";
 import type { Receipt } from "./types.js";
@@ -45,6 +46,13 @@ export interface TableOptions extends KeyFilter {
     /** Closes the table when it aborts. */
     signal?: AbortSignal | undefined;
 }
+export interface TableStoreOptions extends Omit<TableOptions, "signal"> {
+    /**
+     * The signed-in user, as in the subject of their tokens. The store never has rows that were read with another user's token.
+     * If the option is present but null or undefined, the user is signed out and the store is empty.
+     */
+    user?: string | null | undefined;
+}
 export interface PublishOptions {
     /** Selects the shard, and is stored with the record. */
     key?: Bytes | undefined;
@@ -76,6 +84,11 @@ export declare class Stream {
     subscribe(options?: SubscribeOptions): Subscription<StreamEvent>;
     /** Opens a map of each matching key's current record, which follows the stream until it is closed. */
     table(options?: TableOptions): Table;
+    /**
+     * Returns a table for a user interface, without contacting the broker. It opens with its first listener and closes after
+     * its last. Stores with equal options share one table, which reopens when the client has a new user.
+     */
+    tableStore(options?: TableStoreOptions): TableStore;
     /** Returns a key's current record, or undefined if the key is absent or deleted. */
     value(key: Bytes): Promise<StreamRecord | undefined>;
 }
