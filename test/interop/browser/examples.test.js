@@ -6,10 +6,11 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { column, describeInBrowsers, open, screenshot, shows } from "./support/browser.js";
+import { Example } from "./support/example.js";
 import { felix } from "./support/felix.js";
-import { eventually, freePort, root, Sandbox, which } from "./support/host.js";
+import { eventually, freePort, root, which } from "./support/host.js";
 import { startLink } from "./support/link.js";
-import { assertNoGap, awaitRefusal, observed, observeFeeds } from "./support/observer.js";
+import { assertNoGap, observed, observeFeeds } from "./support/observer.js";
 import { findFiles } from "./support/pages.js";
 
 /** Starts PostgreSQL on a Unix socket in the sandbox, and returns its connection string. */
@@ -28,40 +29,6 @@ async function startPostgres(sandbox) {
   const url = `postgres:///postgres?user=postgres&host=${data}`;
   await eventually(() => sandbox.run("psql", [url, "-c", "SELECT 1"]));
   return url;
-}
-
-class Example {
-  constructor(name) {
-    this.dir = join(root, "examples", name);
-    this.sandbox = new Sandbox();
-    this.temp = join(this.sandbox.dir, "temp");
-    mkdirSync(this.temp);
-  }
-
-  async start(variables) {
-    const env = { ...this.sandbox.env, TMPDIR: this.temp, WEB_PORT: await freePort(), API_PORT: await freePort(), ...variables };
-    this.script = this.sandbox.start(join(this.dir, "run.sh"), [], { env, stopSignal: "SIGTERM" });
-    const url = `http://127.0.0.1:${env.WEB_PORT}/`;
-    await eventually(() => fetch(url, { method: "HEAD" }).catch(() => assert.fail(this.script.output)));
-    return { url, api: `http://127.0.0.1:${env.API_PORT}` };
-  }
-
-  /** Returns the pid and arguments of the script's child whose command line matches a pattern. */
-  findChild(pattern) {
-    return new RegExp(`^ *${this.script.pid} +(\\d+) ${pattern}`, "m").exec(this.sandbox.run("ps", ["-Aww", "-o", "ppid,pid,args"]));
-  }
-
-  /** Stops the script's broker, and starts it with the same arguments once the page has failed to connect. */
-  async restartBroker(page, signal = "SIGTERM") {
-    const findBroker = () => this.findChild(".*/felix (serve .*)");
-    const [, pid, args] = findBroker() ?? assert.fail("run.sh has not started a broker");
-    process.kill(Number(pid), signal);
-    await eventually(() => assert.equal(findBroker(), null));
-    await awaitRefusal(page);
-    const broker = this.sandbox.start(felix, args.split(" "), { cwd: join(this.temp, readdirSync(this.temp)[0]) });
-    await eventually(() => assert.match(broker.output, /#token=/));
-    this.restartedBroker = broker;
-  }
 }
 
 /** The page shows the README's committed rows only. */
@@ -176,7 +143,8 @@ async function priceBoard(example, openPage, t) {
 const scenarios = { "postgres-web": postgresWeb, notifications, "price-board": priceBoard };
 
 test("every example with a page has a scenario", () => {
-  assert.deepEqual(new Set(Object.keys(scenarios)), new Set(findFiles("examples", ".html").map((file) => file.split("/")[1])));
+  const tested = [...Object.keys(scenarios), "fleet-tracker"]; // which has its own file
+  assert.deepEqual(new Set(tested), new Set(findFiles("examples", ".html").map((file) => file.split("/")[1])));
 });
 
 describeInBrowsers("examples", (launch) => {
