@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simcluster"
 )
 
 // wantOnlyCurrent checks that the table has received no other values than these since the last call.
@@ -182,6 +183,50 @@ func TestHTTPTableFollowsRetention(t *testing.T) {
 		}
 		s.check("GET "+streamURL+tableQuery+"&follow_retention=1", "", 400, "true or false")
 	})
+}
+
+func TestTablesFollowRetentionOnEveryBrokerOfACluster(t *testing.T) {
+	testkit.Long(t)
+	t.Parallel()
+	for _, durability := range []string{"Quorum", "Durable", "Memory"} {
+		t.Run(durability, func(t *testing.T) {
+			t.Parallel()
+			testkit.Simulate(t, func(t *testing.T) {
+				c := newHiddenCluster(t, brokertest.WithHTTP)
+				retention := admin.Retention{MaxAge: admin.Duration(time.Minute), MaxBytes: 8 << 20}
+				brokertest.CreateStream(t, c.a, admin.StreamSpec{Name: brokertest.Named("s"), Durability: durability, Shards: 2, Retention: retention})
+				first := c.AddRelay("first", []*simcluster.Node{c.a}, brokertest.WithHTTP).Start()
+				second := c.AddRelay("second", []*simcluster.Node{first}, brokertest.WithHTTP).Start()
+				core := &httpSite{t: t, c: c.Cluster, core: c.a, at: c.a}
+				want := core.setKeys(4, 1, "a")
+				var pages []*pageTable
+				var tables []watchedTable
+				for _, at := range []*simcluster.Node{c.a, c.b, c.z, second} {
+					s := &httpSite{t: t, c: c.Cluster, core: c.a, at: at}
+					page := s.openTable("&follow_retention=true")
+					page.wantSynced(want, 0)
+					pages = append(pages, page)
+				}
+				for _, at := range []*simcluster.Node{c.a, second} {
+					table := core.watchTable(at.Client(), client.TableConfig{FollowRetention: true})
+					table.want("k0=a0 k1=a0 k2=a0 k3=a0", "k0=a0 k1=a0 k2=a0 k3=a0")
+					tables = append(tables, table)
+				}
+				time.Sleep(40 * time.Second)
+				want = core.setKeys(1, 1, "b")
+				for _, page := range pages {
+					page.await(want)
+					page.wantSynced(want, 0)
+				}
+				for _, table := range tables {
+					table.want("k0=b0", "k0=b0 k1 k2 k3")
+				}
+				for _, page := range pages {
+					page.await(nil)
+				}
+			})
+		})
+	}
 }
 
 // The removed record's successor waits for the next round.

@@ -45,6 +45,13 @@ type survey struct {
 	trimmed  bool // whether a shard may have lost its first records
 }
 
+// newSurvey returns an empty survey, which the caller must release.
+func newSurvey(budget *memory.Budget) *survey {
+	s := &survey{budget: budget}
+	s.users.Store(1)
+	return s
+}
+
 func (s *survey) add(l *shardplan.Layout, shard uint32, offset uint64, r *wire.Attributes) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,8 +187,7 @@ func (f *follower) surveyShards(l *shardplan.Layout, openings []shardplan.Openin
 }
 
 func (f *follower) runSurvey(ctx context.Context, l *shardplan.Layout, shards []uint32, keepRanks bool) (*survey, error) {
-	s := &survey{budget: f.svc.Memory}
-	s.users.Store(1)
+	s := newSurvey(f.svc.Memory)
 	errs, trimmed := make([]error, len(shards)), make([]bool, len(shards))
 	var readers sync.WaitGroup
 	for i, shard := range shards {
