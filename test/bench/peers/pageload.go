@@ -77,7 +77,7 @@ func priceJSON(n, key int, random *rand.Rand) []byte {
 
 // prepare starts the broker and publishes each key in a batch of its own, so that the records have different times.
 func (l *pageLoad) prepare(ctx context.Context, o options) error {
-	random := rand.New(rand.NewPCG(1, 1)) //nolint:gosec // the values must be the same in every run
+	random := rand.New(rand.NewPCG(1, 1))
 	for n := range l.keys + maxPriceUpdates {
 		key := n
 		if n >= l.keys {
