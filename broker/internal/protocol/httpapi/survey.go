@@ -256,8 +256,10 @@ func (w *surveyWriter) readRound(ctx context.Context, sub *subscription) error {
 }
 
 func (w *surveyWriter) Write(b []byte) (int, error) {
-	if w.ctx.Err() != nil { // the subscription is about to be stopped
+	select {
+	case <-w.ctx.Done(): // the subscription is about to be stopped
 		return len(b), nil
+	default:
 	}
 	for line := range bytes.Lines(b) {
 		if _, err := w.ranks.read(line); err != nil {
