@@ -43,7 +43,7 @@ func TestSignOutsAfterAnUpgrade(t *testing.T) {
 
 	backups := t.TempDir()
 	d.felix(t, current, "backup", "create", backups)
-	wantError(released, "signs_out", "backup", "verify", backups)
+	wantError(released, "signs_out", "backup", "restore", backups)
 
 	stop(t, syscall.SIGKILL, d.brokers...)
 	d.wantRefused(t, d.brokers[0], released)
