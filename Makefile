@@ -57,7 +57,7 @@ image-push: ## Push IMAGE for linux/amd64 and linux/arm64, without an engine (PL
 	@VERSION=$(VERSION) hack/image.sh push '$(IMAGE)'
 
 .PHONY: dist
-dist: ## Build release archives, checksums, the chart, the npm package and the install and krew manifests (PLATFORMS, IMAGE)
+dist: ## Build release archives, checksums, the chart, the npm package, the wheel and the install and krew manifests (PLATFORMS, IMAGE)
 	VERSION=$(VERSION) IMAGE=$(IMAGE) hack/dist.sh
 
 .PHONY: clean

@@ -126,6 +126,7 @@ EOF
 
 package_chart
 client/js/pack.sh "$semver" >"$out/felix-client-$semver.tgz"
+client/python/pack.sh "$out" "$semver"
 install_manifest >"$out/install.yaml"
 for platform in $platforms; do
 	build_archives "$platform"

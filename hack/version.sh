@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prints the number of this release. With --write, copies it to the chart and the JavaScript package instead, as
-# `make generate` does.
+# Prints the number of this release. With --write, copies it to the chart and the JavaScript and Python packages
+# instead, as `make generate` does.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=$(tr -d '[:space:]' <internal/base/buildinfo/VERSION)
@@ -14,6 +14,7 @@ edit() { # FILE SED-SCRIPT
 if [ "${1:-}" = --write ]; then
 	edit charts/felix/Chart.yaml "s/^version: .*/version: $version/; s/^appVersion: .*/appVersion: \"$version\"/"
 	edit client/js/package.json "s/\"version\": \".*\"/\"version\": \"$version\"/"
+	edit client/python/pyproject.toml "s/^version = .*/version = \"$version\"/"
 else
 	echo "$version"
 fi

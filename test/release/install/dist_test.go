@@ -52,6 +52,12 @@ func TestDist(t *testing.T) {
 		}
 		proc.Runner{Dir: t.TempDir()}.Run(t, "tar", "-xzf", packages[0], "package/package.json", "package/felix.js", "package/types/index.d.ts")
 	})
+	t.Run("wheel", func(t *testing.T) {
+		wheels, err := filepath.Glob(filepath.Join(dist, "felix_streams-*-py3-none-any.whl"))
+		if err != nil || len(wheels) != 1 {
+			t.Fatalf("find the wheel: got %v and error %v, want one file", wheels, err)
+		}
+	})
 	t.Run("archive", func(t *testing.T) {
 		checkInstalled(t, extract(t, fmt.Sprintf("felix_%s_%s_%s.tar.gz", version, runtime.GOOS, runtime.GOARCH), "felix"))
 	})

@@ -1,0 +1,82 @@
+"""An event loop in a thread of its own, on which the blocking classes run the asyncio ones."""
+
+import asyncio
+import concurrent.futures
+import os
+import threading
+from collections.abc import Callable, Coroutine
+from typing import Any, TypeVar
+
+from .errors import client_error
+
+T = TypeVar("T")
+
+_STOP_TIMEOUT = 5.0
+_POLL_INTERVAL = 0.5
+"""On Windows, Ctrl-C does not interrupt a wait."""
+
+
+class LoopThread:
+    """Starts on first use, so that a server may create a client before it forks its workers."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._thread: threading.Thread | None = None
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._stopping = asyncio.Event()
+        self._pid = 0
+        self.stopped = False
+
+    @property
+    def running(self) -> bool:
+        """Whether the thread runs in this process."""
+        return self._thread is not None and self._pid == os.getpid() and not self.stopped
+
+    def call_soon(self, callback: Callable[[T], None], argument: T) -> None:
+        with self._lock:
+            self._started().call_soon_threadsafe(callback, argument)
+
+    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        """Returns the coroutine's result. An exception in the calling thread, such as Ctrl-C, cancels it."""
+        try:
+            with self._lock:
+                future = asyncio.run_coroutine_threadsafe(coroutine, self._started())
+        except Exception:
+            coroutine.close()
+            raise
+        try:
+            while not future.done():
+                try:
+                    future.exception(_POLL_INTERVAL)
+                except TimeoutError:
+                    continue
+            return future.result()
+        except concurrent.futures.CancelledError:
+            raise client_error("closed", "fatal", "the client is closed") from None
+        finally:
+            future.cancel()
+
+    def stop(self) -> None:
+        """Cancels the remaining coroutines, and waits for the thread."""
+        with self._lock:
+            was_running = self.running
+            self.stopped = True
+        if was_running and self._loop and self._thread:
+            self._loop.call_soon_threadsafe(self._stopping.set)
+            self._thread.join(_STOP_TIMEOUT)  # only a token function or a DNS lookup that hangs can outlast this
+
+    def _started(self) -> asyncio.AbstractEventLoop:
+        if self.stopped:
+            raise client_error("closed", "fatal", "the client is closed")
+        if self._loop is None:
+            self._pid = os.getpid()
+            self._loop = asyncio.new_event_loop()
+            self._thread = threading.Thread(target=self._main, args=(self._loop,), name="felix_streams", daemon=True)
+            self._thread.start()
+        elif self._pid != os.getpid():
+            raise RuntimeError("this Client was used before the process forked; create one in each process")
+        return self._loop
+
+    def _main(self, loop: asyncio.AbstractEventLoop) -> None:
+        with asyncio.Runner(loop_factory=lambda: loop) as runner:
+            runner.run(self._stopping.wait())
