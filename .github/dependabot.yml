@@ -44,6 +44,14 @@ updates:
         patterns: ["*"]
         exclude-patterns: [eslint, playwright-core, typescript] # held back, so each gets its own pull request
 
+  - package-ecosystem: pip
+    directories: [/client/python, /test/interop/python, /examples/fleet-tracker/python]
+    schedule:
+      interval: monthly
+    groups:
+      tools:
+        patterns: ["*"]
+
   - package-ecosystem: github-actions
     directories: [/, /.github/actions/setup-go]
     schedule:

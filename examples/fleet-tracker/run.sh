@@ -16,6 +16,12 @@ fi
 if ! cmp -s "$here/package-lock.json" "$here/node_modules/.installed"; then
 	(cd "$here" && npm ci --ignore-scripts --no-audit --no-fund && cp package-lock.json node_modules/.installed)
 fi
+backend=${BACKEND:-node}
+case $backend in
+node) ;;
+python) venv=$("$here/../../hack/venv.sh" "$here/python/requirements.txt") ;;
+*) echo "BACKEND must be node or python, not '$backend'" >&2 && exit 2 ;;
+esac
 
 work=$(mktemp -d)
 trap 'jobs -p | xargs kill 2>/dev/null || true; wait; rm -rf "$work"' EXIT
@@ -41,7 +47,15 @@ export FELIX_KEY_FILE=$work/data/dev/key.pem
 export FELIX_ADMIN_URL=http://127.0.0.1:$admin_port
 export FELIX_HTTP_URL=http://127.0.0.1:$api_port
 node "$here/server/simulator.ts" &
-node "$here/server/backend.ts" &
+if [ "$backend" = python ]; then
+	# To the Python client, as to the felix command, FELIX_KEY_FILE is the key of a TLS client certificate.
+	env -u FELIX_KEY_FILE SIGNING_KEY_FILE="$FELIX_KEY_FILE" FELIX_CONTEXT="$work/data/dev/context.yaml" \
+		FELIX_TENANT=dev FELIX_ADMIN="$FELIX_ADMIN_URL" PYTHONPATH="$here/../../client/python/src" \
+		"$venv/bin/uvicorn" --app-dir "$here/python" backend:app --port "$BACKEND_PORT" --log-level warning \
+		--timeout-graceful-shutdown 1 &
+else
+	node "$here/server/backend.ts" &
+fi
 await $! node -e 'fetch(process.argv[1]).catch(() => process.exit(1))' "http://127.0.0.1:$BACKEND_PORT/api/session"
 
 echo "Open http://127.0.0.1:$web_port/. Press Ctrl-C to stop."

@@ -52,11 +52,21 @@ var expectedOutput = map[string][][]string{
 	},
 	"docs/start/python-client.md": {
 		devBrokerOutput,
+		{`Successfully installed .*felix.streams`},
+		nil,
+		{`(?m)^acme/1 \{'speed': 55\}\nNone$`},
+		nil,
+		{`(?m)^acme/2 \{"speed": 80\}\nacme/2 was deleted\nacme/2 \{"speed": 0\}$`},
+		nil,
+		{`(?m)^999 vehicles$`},
+		nil,
+		{`(?m)^\{"speed": 55\}\nrevoked$`},
+	},
+	"docs/guides/published-python-client.md": {
+		devBrokerOutput,
 		{`Successfully installed .*felix.client`},
 		nil,
 		{`(?m)^2 0 b'from Python'$`},
-		nil,
-		{`(?m)^customer-7 = from Python\ncustomer-7 was deleted$`},
 	},
 }
 
