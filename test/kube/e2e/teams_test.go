@@ -55,7 +55,7 @@ func (m *team) applySample(t *testing.T, file string) {
 	p := m.platform
 	names := strings.NewReplacer(
 		"felix.platform", p.name+"."+p.namespace, "felix.dev/platform/felix", p.audience(), "namespace: platform", "namespace: "+p.namespace,
-		"name: felix\n", "name: "+p.name+"\n", "[felix]", "["+p.name+"]", ":team-", ":felix-e2e-shop-", "felix:latest", env.image)
+		"  name: felix\n", "  name: "+p.name+"\n", "[felix]", "["+p.name+"]", ":team-", ":felix-e2e-shop-", "felix:latest", env.image)
 	m.kubectl(t, names.Replace(string(text)), "apply", "-f", "-")
 }
 
