@@ -42,6 +42,8 @@ type applyOptions struct {
 	unordered bool
 	// previousReplicas has the request of the previous revision's values for each FelixBroker, by name.
 	previousReplicas map[string]int64
+	job              *renderedJob // nil unless the output of helm template runs the command
+	summary          *summary     // nil if the command prints its progress
 	// rejectionGrace is how long a rejected object is retried before the command fails. A new CRD or permission takes
 	// time to reach all API servers.
 	rejectionGrace time.Duration
@@ -63,7 +65,8 @@ func applyUsage() string {
 		"Felix objects must all pass a dry run, and none is applied after a failure.\n" +
 		"Streams and caches are applied once every FelixBroker has been applied and, with --wait, reconciled.\n" +
 		"A FelixBroker keeps a scaled count until its spec.replicas in the files changes. Any other direct edit of a field in the files is an error.\n" +
-		unorderedVariable + "=true is for a rollback. It applies everything that it can at once, keeps direct edits, and only warns if --wait fails.\n\nFlags:\n" +
+		unorderedVariable + "=true is for a rollback. It applies everything that it can at once, keeps direct edits, and only warns if --wait fails.\n" +
+		summaryVariable + "=true prints the result in one line, and omits the progress.\n\nFlags:\n" +
 		flagsHelp(new(applyOptions).flags())
 }
 
@@ -78,6 +81,10 @@ func parseApply(args []string) (applyOptions, error) {
 		if err := json.Unmarshal([]byte(text), &o.previousReplicas); err != nil {
 			return o, fmt.Errorf("%s: %w", previousReplicasVariable, err)
 		}
+	}
+	var err error
+	if o.job, err = jobFromEnvironment(); err != nil {
+		return o, err
 	}
 	switch {
 	case len(o.files) == 0:
@@ -126,7 +133,7 @@ func (o applyOptions) tryApply(ctx context.Context, c client.Client, ch *change,
 		for _, note := range ch.notes {
 			fmt.Fprintf(out, "%s: %s\n", objectName(ch.object), note)
 		}
-		fmt.Fprintln(out, objectName(ch.object), "applied")
+		o.printProgress(out, objectName(ch.object)+" applied")
 		ch.phase = phaseWaiting
 	case errors.Is(err, errNewerCRD):
 		fmt.Fprintf(out, "%s skipped: %v\n", objectName(ch.object), err)

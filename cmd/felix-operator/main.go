@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/spf13/pflag"
 	"k8s.io/client-go/rest"
@@ -76,12 +77,20 @@ func runApply(ctx context.Context, args []string, stdout, stderr io.Writer, conn
 		fmt.Fprintf(stderr, "felix-operator: %v\nRun 'felix-operator apply --help' for usage.\n", err)
 		return exitUsage
 	}
+	if os.Getenv(summaryVariable) == "true" {
+		o.summary = &summary{out: stdout, began: time.Now()}
+		stdout = o.summary
+	}
 	cluster, err := connect()
 	if err == nil {
 		err = applyFiles(ctx, cluster, o, stdout)
 	}
-	if err != nil {
+	if o.summary != nil {
+		o.summary.finish(err)
+	} else if err != nil {
 		fmt.Fprintf(stderr, "felix-operator: %v\n", err)
+	}
+	if err != nil {
 		return exitFailure
 	}
 	return 0

@@ -16,6 +16,8 @@ import (
 
 const brokerKind = "FelixBroker"
 
+var errWithheld = errors.New("not applied")
+
 type phase int
 
 const (
@@ -96,6 +98,9 @@ func finished(changes []*change) bool {
 func (o applyOptions) rollOut(ctx context.Context, c client.Client, objects []unstructured.Unstructured, out io.Writer) error {
 	changes, deadline := planChanges(objects, !o.unordered), time.Now().Add(o.wait)
 	for {
+		if err := o.awaitTurn(ctx, c); err != nil {
+			return err
+		}
 		for _, ch := range changes {
 			if ch.phase == phaseChecking {
 				o.check(ctx, c, ch, out)
@@ -113,9 +118,10 @@ func (o applyOptions) rollOut(ctx context.Context, c client.Client, objects []un
 		for _, ch := range changes {
 			if ch.err != nil && ch.state != ch.err.Error() {
 				ch.state = ch.err.Error()
-				fmt.Fprintln(out, ch.state)
+				o.printProgress(out, ch.state)
 			}
 		}
+		o.summary.reportWait(changes)
 		select {
 		case <-time.After(o.retryInterval):
 		case <-ctx.Done():
@@ -139,7 +145,7 @@ func (o applyOptions) advance(ctx context.Context, c client.Client, ch *change, 
 			o.tryApply(ctx, c, ch, out)
 		case blocker.phase == phaseFailed:
 			ch.withheld = true
-			ch.fail(fmt.Errorf("not applied, because %s failed", objectName(blocker.object)))
+			ch.fail(fmt.Errorf("%w, because %s failed", errWithheld, objectName(blocker.object)))
 		}
 	}
 	switch {

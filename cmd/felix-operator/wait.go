@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -16,6 +17,9 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 )
+
+// differsPrefix starts the state of a reconciled object that does not match its spec.
+const differsPrefix = "it differs from its spec: "
 
 var errStalled = errors.New("stalled")
 
@@ -29,13 +33,16 @@ func (o applyOptions) poll(ctx context.Context, c client.Reader, ch *change, dea
 	switch {
 	case errors.Is(err, errStalled):
 		o.giveUp(ch, err, out)
-	case done:
+	case done && strings.HasPrefix(state, differsPrefix):
 		fmt.Fprintf(out, "%s reconciled: %s\n", objectName(ch.object), state)
+		ch.phase = phaseDone
+	case done:
+		o.printProgress(out, objectName(ch.object)+" reconciled: "+state)
 		ch.phase = phaseDone
 	case !time.Now().Before(deadline):
 		o.giveUp(ch, fmt.Errorf("not reconciled within %s: %s", o.wait, state), out)
 	case state != ch.state:
-		fmt.Fprintf(out, "%s: %s\n", objectName(ch.object), state)
+		o.printProgress(out, objectName(ch.object)+": "+state)
 		ch.state = state
 	}
 }
@@ -88,7 +95,7 @@ func readProgress(ctx context.Context, c client.Reader, ch *change) (state strin
 	if r := meta.FindStatusCondition(current, v1alpha1.ConditionReconciling); r != nil {
 		done = r.Status == metav1.ConditionFalse
 		if m := meta.FindStatusCondition(current, v1alpha1.ConditionMatchesSpec); done && m != nil && m.Status == metav1.ConditionFalse {
-			return "it differs from its spec: " + m.Message, true, nil
+			return differsPrefix + m.Message, true, nil
 		}
 		return r.Message, done, nil
 	}

@@ -143,9 +143,26 @@ capabilities:
 {{- $namespace -}}
 {{- end -}}
 
+{{/* Returns "true" if Helm cannot read the cluster, as with helm template. With a cluster, even an empty list is a result. */}}
+{{- define "felix.renderOnly" -}}
+{{- if not (lookup "apps/v1" "Deployment" .Release.Namespace "") }}true{{ end -}}
+{{- end -}}
+
+{{/*
+Returns the name of a Job. kubectl neither runs a finished Job again nor changes its pods, so without a cluster the name
+ends with a hash of the chart's version and the values. Arguments: root, name.
+*/}}
+{{- define "felix.jobName" -}}
+{{- .name -}}
+{{- if include "felix.renderOnly" .root -}}
+-{{ list .root.Chart.Version .root.Chart.AppVersion .root.Values | toJson | sha256sum | trunc 10 }}
+{{- end -}}
+{{- end -}}
+
 {{/*
 A hook Job that applies the key objects.yaml of a ConfigMap. Arguments: root, name, namespace, hook (annotations),
-component, configMap, manager, and optionally account (defaults to name), wait (seconds), and unordered or previousReplicas.
+component, configMap, manager, and optionally account (defaults to name), wait (seconds), rendered (for helm template),
+and unordered or previousReplicas.
 */}}
 {{- define "felix.applyJob" -}}
 apiVersion: batch/v1
@@ -155,6 +172,7 @@ metadata:
   namespace: {{ .namespace }}
   labels:
     {{- include "felix.labels" .root | nindent 4 }}
+    app.kubernetes.io/component: {{ .component }}
   annotations:
     {{- toYaml (merge (dict "helm.sh/hook-weight" "0" "helm.sh/hook-output-log-policy" "hook-failed,hook-succeeded") .hook) | nindent 4 }}
 spec:
@@ -181,11 +199,18 @@ spec:
           imagePullPolicy: {{ .root.Values.image.pullPolicy }}
           command: [/felix-operator, apply]
           args: [--field-manager={{ .manager }}, --timeout=2m, {{ with .wait }}--wait={{ . }}s, {{ end }}/etc/felix/objects.yaml]
-          {{- if .unordered }}
-          env: [{name: FELIX_APPLY_UNORDERED, value: "true"}]
-          {{- else if .previousReplicas }}
-          env: [{name: FELIX_APPLY_PREVIOUS_REPLICAS, value: {{ toJson .previousReplicas | quote }}}]
-          {{- end }}
+          env:
+            {{- if .rendered }}
+            {{- $selector := dict "app.kubernetes.io/name" (include "felix.name" .root) "app.kubernetes.io/instance" .root.Release.Name "app.kubernetes.io/component" .component }}
+            - {name: FELIX_APPLY_JOB, value: {{ dict "namespace" .namespace "name" .name "configMap" .configMap "selector" $selector | toJson | quote }}}
+            {{- else }}
+            - {name: FELIX_APPLY_SUMMARY, value: "true"}
+            {{- end }}
+            {{- if .unordered }}
+            - {name: FELIX_APPLY_UNORDERED, value: "true"}
+            {{- else if .previousReplicas }}
+            - {name: FELIX_APPLY_PREVIOUS_REPLICAS, value: {{ toJson .previousReplicas | quote }}}
+            {{- end }}
           resources:
             requests: {cpu: 10m, memory: 32Mi}
             limits: {memory: 128Mi}

@@ -6,6 +6,9 @@ nor uninstalling the release deletes them.
 {{- if or .Values.brokers .Values.streams .Values.caches }}
 {{- $namespace := include "felix.namespace" . }}
 {{- $name := printf "%s-objects" (include "felix.fullname" .) }}
+{{- $resources := printf "%s-resources" (include "felix.fullname" .) }}
+{{- $rendered := include "felix.renderOnly" . }}
+{{- $jobName := include "felix.jobName" (dict "root" . "name" $name) }}
 {{- /* helm upgrade --reuse-values omits the defaults that an earlier chart lacked. */}}
 {{- $wait := 0 }}
 {{- if (.Values.wait).enabled }}
@@ -35,6 +38,16 @@ rules:
   - apiGroups: [felix.dev]
     resources: [felixbrokers, felixstreams, felixcaches]
     verbs: [create, patch, get]
+  {{- if $rendered }}
+  # The Job checks that it is the current one, and deletes its predecessors.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [{{ $resources }}]
+    verbs: [get]
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [list, delete]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -63,6 +76,9 @@ metadata:
   labels:
     {{- include "felix.labels" . | nindent 4 }}
 data:
+  {{- if $rendered }}
+  job: {{ $jobName }}
+  {{- end }}
   objects.yaml: |
     {{- range $broker, $b := .Values.brokers }}
     ---
@@ -112,7 +128,6 @@ data:
     spec:
       {{- toYaml $s.spec | nindent 6 }}
     {{- end }}
-{{- $resources := printf "%s-resources" (include "felix.fullname" .) }}
 {{- $job := dict "root" . "account" $name "namespace" $namespace "component" "objects" "configMap" $resources "manager" "felix-helm" "wait" $wait }}
 {{- /* Releases before 0.6.0 did not record the replica counts that they applied. -1 means that the values had none. */}}
 {{- $previous := dict }}
@@ -124,12 +139,9 @@ data:
 {{- end }}
 {{- $upgrade := merge (dict "helm.sh/hook" "post-install,post-upgrade") $hook }}
 ---
-{{ include "felix.applyJob" (merge (dict "name" $name "hook" $upgrade "previousReplicas" $previous) $job) }}
-{{- /*
-Without a cluster, as with helm template, there are no rollbacks, and kubectl would run this Job beside the other one.
-Helm needs the permission to list Jobs anyway, to wait for its hooks.
-*/}}
-{{- if lookup "batch/v1" "Job" $namespace "" }}
+{{ include "felix.applyJob" (merge (dict "name" $jobName "rendered" $rendered "hook" $upgrade "previousReplicas" $previous) $job) }}
+{{- /* Without a cluster, there are no rollbacks, and kubectl would run this Job beside the other one. */}}
+{{- if not $rendered }}
 {{- $rollback := merge (dict "helm.sh/hook" "post-rollback") $hook }}
 ---
 # A rollback restores every object at once, so that a short retention does not last until the brokers recover.

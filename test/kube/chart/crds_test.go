@@ -87,7 +87,7 @@ func finishJob(t *testing.T, c client.Client, job *batchv1.Job, succeeded bool) 
 			{Type: batchv1.JobFailureTarget, Status: corev1.ConditionTrue}, {Type: batchv1.JobFailed, Status: corev1.ConditionTrue},
 		}}
 	}
-	testkit.Must(t, c.Status().Update(t.Context(), job))
+	testkit.Must(t, client.IgnoreNotFound(c.Status().Update(t.Context(), job))) // an outdated Job deletes itself
 }
 
 // createWithNewField creates a FelixBroker that sets the field which the previous chart lacks. It returns a function that

@@ -59,8 +59,8 @@ func renderConnected(t *testing.T, values string) rendered {
 func TestRollbackRestoresStreamsWithoutWaiting(t *testing.T) {
 	r := renderConnected(t, read(t, root+"/config/deploy/values.yaml"))
 	for name, want := range map[string]string{
-		"felix-rollback": "post-rollback 0 felix-objects [--wait=1800s] [FELIX_APPLY_UNORDERED=true]",
-		"felix-objects":  "post-install,post-upgrade 0 felix-objects [--wait=1800s] []",
+		"felix-rollback": "post-rollback 0 felix-objects [--wait=1800s] [FELIX_APPLY_SUMMARY=true FELIX_APPLY_UNORDERED=true]",
+		"felix-objects":  "post-install,post-upgrade 0 felix-objects [--wait=1800s] [FELIX_APPLY_SUMMARY=true]",
 	} {
 		job := get[*batchv1.Job](t, r, "Job fx/"+name)
 		pod := job.Spec.Template.Spec

@@ -92,7 +92,7 @@ func (r *testRelease) runJobs() {
 	testkit.Must(r.t, r.c.List(r.t.Context(), &jobs, client.InNamespace(r.namespace)))
 	for i := range jobs.Items {
 		job := &jobs.Items[i]
-		if job.DeletionTimestamp != nil || job.Status.StartTime != nil {
+		if job.DeletionTimestamp != nil || job.Status.StartTime != nil || job.Annotations["helm.sh/hook"] == "test" {
 			continue
 		}
 		operator := os.Getenv("FELIX_OPERATOR")

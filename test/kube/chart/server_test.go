@@ -132,7 +132,7 @@ func TestServerAcceptsAllObjects(t *testing.T) {
 func podTemplate(t *testing.T, u *unstructured.Unstructured) *corev1.PodTemplateSpec {
 	t.Helper()
 	r := rendered{}
-	name := u.GetKind() + " " + u.GetNamespace() + "/" + u.GetName()
+	name := renderedName(u)
 	switch u.GetKind() {
 	case "Deployment":
 		decode(t, r, []unstructured.Unstructured{*u})

@@ -39,7 +39,7 @@ func TestHelmSharesAFelixBroker(t *testing.T) {
 
 	r.autoscale(8)
 	r.edit(`"listeners":[{"name":"quic","port":6000}]`)
-	r.expect("internal autoscaler, edit, rollback", r.helm("", "rollback"), succeeds, 8, `listeners[name="quic"].port stays as it was edited`)
+	r.expect("internal autoscaler, edit, rollback", r.helm("", "rollback"), succeeds, 8, "listeners[name='quic'].port stays as it was edited")
 	if got := r.broker().Spec.Listeners[0].Port; got != 6000 {
 		t.Errorf("the edited port after a rollback: got %d, want 6000", got)
 	}

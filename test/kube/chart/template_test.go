@@ -5,6 +5,7 @@ package chart
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -39,12 +40,19 @@ func scheme(t *testing.T) *runtime.Scheme {
 // rendered maps "Kind namespace/name" to objects, each decoded strictly as its own type.
 type rendered map[string]runtime.Object
 
+var jobHash = regexp.MustCompile(`^(Job .*)-[0-9a-f]{10}$`)
+
+// renderedName returns an object's key in rendered. It omits the hash that helm template appends to a Job's name.
+func renderedName(u *unstructured.Unstructured) string {
+	return jobHash.ReplaceAllString(fmt.Sprintf("%s %s/%s", u.GetKind(), u.GetNamespace(), u.GetName()), "$1")
+}
+
 func decode(t *testing.T, into rendered, all []unstructured.Unstructured) {
 	t.Helper()
 	decoder := serializer.NewCodecFactory(scheme(t), serializer.EnableStrict).UniversalDeserializer()
 	for i := range all {
 		u := &all[i]
-		name := fmt.Sprintf("%s %s/%s", u.GetKind(), u.GetNamespace(), u.GetName())
+		name := renderedName(u)
 		if into[name] != nil {
 			t.Errorf("%s is there twice", name)
 		}

@@ -121,7 +121,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}
+  name: {{ include "felix.jobName" (dict "root" . "name" $name) }}
   namespace: {{ $namespace }}
   labels:
     {{- include "felix.labels" . | nindent 4 }}
@@ -131,6 +131,9 @@ spec:
   # The publish container is retried until newly created brokers are ready.
   backoffLimit: 8
   activeDeadlineSeconds: 280
+  {{- if include "felix.renderOnly" . }}
+  ttlSecondsAfterFinished: 3600
+  {{- end }}
   template:
     metadata:
       labels:
