@@ -15,6 +15,7 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/events"
+	"k8s.io/client-go/util/workqueue"
 	"k8s.io/utils/clock"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
@@ -171,13 +172,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) err
 		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(brokerForInstanceLabel), changed).
 		Watches(&corev1.PersistentVolumeClaim{}, handler.EnqueueRequestsFromMapFunc(brokerForInstanceLabel), changed).
 		WatchesRawSource(source.Kind[client.Object](secrets, &corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(r.brokersForSecret))).
-		// Deleting a FelixStream may unblock the FelixBroker's deletion. A new FelixStream may need a connection
-		// string.
-		Watches(&v1alpha1.FelixStream{}, handler.EnqueueRequestsFromMapFunc(brokerForStream), builder.WithPredicates(predicate.Funcs{
-			CreateFunc:  func(e event.CreateEvent) bool { return isPostgresStream(e.Object) },
-			UpdateFunc:  func(event.UpdateEvent) bool { return false },
-			GenericFunc: func(event.GenericEvent) bool { return false },
-		})).
+		Watches(&v1alpha1.FelixStream{}, r.streamEvents()).
 		Complete(r)
 }
 
@@ -187,6 +182,23 @@ func brokerForInstanceLabel(_ context.Context, object client.Object) []reconcile
 		return nil
 	}
 	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: object.GetNamespace(), Name: name}}}
+}
+
+// streamEvents returns the handler of FelixStreams. A new FelixStream may need a connection string. A deletion may unblock
+// the FelixBroker's own. Each reconcile lists the FelixStreams, so the deletions of one poll interval share a reconcile.
+func (r *Reconciler) streamEvents() handler.EventHandler {
+	return handler.Funcs{
+		CreateFunc: func(ctx context.Context, e event.CreateEvent, q workqueue.TypedRateLimitingInterface[reconcile.Request]) {
+			if isPostgresStream(e.Object) {
+				handler.EnqueueRequestsFromMapFunc(brokerForStream).Create(ctx, e, q)
+			}
+		},
+		DeleteFunc: func(ctx context.Context, e event.DeleteEvent, q workqueue.TypedRateLimitingInterface[reconcile.Request]) {
+			for _, req := range brokerForStream(ctx, e.Object) {
+				q.AddAfter(req, r.cfg.PollInterval)
+			}
+		},
+	}
 }
 
 func brokerForStream(_ context.Context, object client.Object) []reconcile.Request {

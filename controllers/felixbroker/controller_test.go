@@ -3,6 +3,7 @@ package felixbroker
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -10,7 +11,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
+	"sigs.k8s.io/controller-runtime/pkg/event"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/controllers/desired"
@@ -44,6 +48,30 @@ func TestWatchesEnqueueBrokers(t *testing.T) {
 	if got := append(brokerForInstanceLabel(t.Context(), &corev1.Pod{}), brokerForStream(t.Context(), pod)...); len(got) > 0 {
 		t.Errorf("%v", got)
 	}
+}
+
+func TestStreamDeletionsShareAReconcile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &Reconciler{cfg: Config{PollInterval: 5 * time.Second}}
+		q := workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[reconcile.Request]())
+		defer q.ShutDown()
+		reconciles := 0
+		for i := range 100 {
+			if i < 40 {
+				r.streamEvents().Delete(t.Context(), event.DeleteEvent{Object: &v1alpha1.FelixStream{}}, q)
+			}
+			time.Sleep(100 * time.Millisecond)
+			synctest.Wait()
+			if q.Len() > 0 {
+				req, _ := q.Get()
+				q.Done(req)
+				reconciles++
+			}
+		}
+		if reconciles != 1 {
+			t.Errorf("40 deletions in 4s: got %d reconciles, want 1", reconciles)
+		}
+	})
 }
 
 // mapper is a fake REST mapper that can be set to fail.
