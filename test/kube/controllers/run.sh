@@ -11,7 +11,7 @@ profile=dist/controllers.cover
 race=0
 [ -z "${FELIX_SOAK:-}" ] || race=1
 RACE=${RACE:-$race} hack/test.sh -tags controllers -count=1 -parallel 6 -timeout "${TIMEOUT:-25m}" "$@" ./test/kube/controllers/...
-RACE=0 hack/test.sh -tags controllers -count=1 "$@" ./test/kube/revert # its brokers are too slow with the race detector
+RACE=0 hack/test.sh -tags controllers -count=1 "$@" ./test/kube/revert ./test/kube/bulk # their brokers are too slow with the race detector
 
 # `make test` has run the unit tests. Measuring their coverage compiles them again.
 [ -n "${FELIX_SOAK:-}" ] || exit 0
