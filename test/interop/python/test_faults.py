@@ -6,6 +6,7 @@ import json
 import os
 import random
 from contextlib import AsyncExitStack
+from functools import partial
 
 import felix_streams as felix
 import pytest
@@ -107,6 +108,16 @@ async def test_faults_lose_and_repeat_nothing(cluster, monkeypatch, caplog, writ
 
     async def create():
         await command("stream", "create", "fleet", "--durability", "Quorum", "--shards", "2")
+        for url in [*cluster.urls, cluster.relay_url]:
+            await asyncio.to_thread(retry, partial(check_known, url))
+
+    def check_known(url):
+        """A broker or relay can report a new stream as missing for a moment, and publishes do not retry that."""
+        with felix.Client(url) as client:
+            try:
+                client.stream("fleet").value("absent")
+            except felix.NotFoundError as error:
+                raise AssertionError(url) from error
 
     async def kill(writer, process):
         process.kill()

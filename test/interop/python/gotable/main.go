@@ -32,12 +32,12 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	table, err := c.OpenTable(ctx, client.Stream{Namespace: "default", Name: args[0]}, client.TableConfig{})
 	if err != nil {
 		return err
 	}
-	defer table.Close()
+	defer func() { _ = table.Close() }()
 	if err := table.WaitSynced(ctx); err != nil {
 		return err
 	}
