@@ -75,17 +75,15 @@ func (c MergeSignOuts) apply(t *transition) error {
 
 // exceededLimit describes the limit that the state after the command exceeds, or returns "" if there is none.
 func (c MergeSignOuts) exceededLimit(next *State) string {
-	signOuts := next.Revocations(c.Tenant).SignOuts()
-	for i := range c.Entries {
-		if subject := c.Entries[i].Subject; len(signOuts.Of(subject)) > revocation.MaxSignOutsPerSubject {
-			return fmt.Sprintf("subject %.100q would have more than %d sign-outs", subject, revocation.MaxSignOutsPerSubject)
-		}
+	var shared int
+	for _, list := range next.RevocationLists() {
+		shared += max(list.SignOuts().Bytes()-revocation.ReservedSignOutBytes, 0)
 	}
 	switch {
-	case signOuts.Bytes() > revocation.MaxSignOutBytes:
+	case next.Revocations(c.Tenant).SignOuts().Bytes() > revocation.MaxSignOutBytes:
 		return fmt.Sprintf("the sign-outs of tenant %q would exceed %d MiB", c.Tenant, revocation.MaxSignOutBytes>>20)
-	case next.revocations.signOutBytes() > revocation.MaxTotalSignOutBytes:
-		return fmt.Sprintf("the sign-outs of all tenants would exceed %d MiB", revocation.MaxTotalSignOutBytes>>20)
+	case shared > revocation.MaxSharedSignOutBytes:
+		return fmt.Sprintf("the sign-outs of all tenants would exceed %d MiB", revocation.MaxSharedSignOutBytes>>20)
 	}
 	return ""
 }

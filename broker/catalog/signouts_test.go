@@ -85,9 +85,8 @@ func TestFullSignOutListLeavesRoomForRevocations(t *testing.T) {
 		}
 		return cmd
 	}
-	ofAnn := func(i int) revocation.SignOut { return signedOut("ann", fmt.Sprint(i), time.Minute) }
-	apply("a subject's sign-outs", signOuts(revocation.MaxSignOutsPerSubject, ofAnn), nil)
-	apply("one more of that subject", signOuts(revocation.MaxSignOutsPerSubject+1, ofAnn), ErrLimit)
+	const ofAnn = 10
+	apply("a subject's sign-outs", signOuts(ofAnn, func(i int) revocation.SignOut { return signedOut("ann", fmt.Sprint(i), time.Minute) }), nil)
 
 	large := func(i int) revocation.SignOut { return signedOut(fmt.Sprintf("%0512d", i), "1", time.Hour) }
 	fit := (revocation.MaxSignOutBytes - st.Revocations("t").SignOuts().Bytes()) / new(revocation.SignOuts).Merge(large(0)).Bytes()
@@ -96,11 +95,45 @@ func TestFullSignOutListLeavesRoomForRevocations(t *testing.T) {
 	apply("a sign-out in a full list", excess, ErrLimit)
 	apply("revoking a subject", MergeRevocations{Entries: []revocation.Entry{revoked("t", "thief")}}, nil)
 	apply("another tenant's sign-out", MergeSignOuts{Tenant: "u", Entries: excess.Entries}, nil)
-	if got, want := st.Revocations("t").SignOuts().Len(), revocation.MaxSignOutsPerSubject+fit; got != want {
+	if got, want := st.Revocations("t").SignOuts().Len(), ofAnn+fit; got != want {
 		t.Errorf("sign-outs in the full list: got %d, want %d", got, want)
 	}
 	apply("expiry", MergeSignOuts{Tenant: "t", ExpiredThrough: epoch.Add(time.Minute)}, nil)
 	apply("a sign-out after the expiry", excess, nil)
+}
+
+// fillSignOuts adds sign-outs to a tenant until the catalog refuses one.
+func fillSignOuts(t *testing.T, st *State, tenant, subjectPrefix string) *State {
+	t.Helper()
+	for n, batch := 0, 4096; batch > 0; {
+		cmd := MergeSignOuts{Tenant: tenant}
+		for i := range batch {
+			cmd.Entries = append(cmd.Entries, signedOut(fmt.Sprint(subjectPrefix, n+i), "wDbzkpdyjoXEmivJu84FRQ", time.Hour))
+		}
+		var r Result
+		if st, r = st.Apply(0, cmd, epoch); errors.Is(r.Err, ErrLimit) {
+			batch /= 4
+			continue
+		}
+		testkit.Must(t, r.Err)
+		n += batch
+	}
+	return st
+}
+
+func TestFullTenantsLeaveCapacityForOthers(t *testing.T) {
+	st, _ := New().Apply(0, Finalize{Version: 10}, epoch)
+	for _, tenant := range []string{"a", "b", "c", "d", "e", "last"} {
+		st = fillSignOuts(t, st, tenant, strings.Repeat("<", 500))
+	}
+	if got := st.Revocations("last").SignOuts().Len(); got == 0 {
+		t.Error("sign-outs of a tenant after others have filled their lists: got none, want some")
+	}
+	file, err := encode(st)
+	testkit.Must(t, err)
+	if got, want := len(file), 20<<20; got > want {
+		t.Errorf("size of a catalog with full lists of escaped subjects: got %d bytes, want at most %d", got, want)
+	}
 }
 
 func TestLargestSignOutsFitInACommand(t *testing.T) {

@@ -14,13 +14,17 @@ import (
 const (
 	// MaxIDBytes limits the ID of a token or session.
 	MaxIDBytes = 256
-	// MaxSignOutBytes limits SignOuts.Bytes of one tenant. The caller of SignOuts.Merge enforces this limit and the next
-	// two, because no sign-out may be evicted.
-	MaxSignOutBytes = 64 << 20
-	// MaxTotalSignOutBytes limits the sum of all tenants.
-	MaxTotalSignOutBytes = 256 << 20
-	// MaxSignOutsPerSubject keeps one user from filling the tenant's list by signing in and out.
-	MaxSignOutsPerSubject = 10_000
+	// MaxSignOutBytes limits SignOuts.Bytes of one tenant. The caller of SignOuts.Merge enforces this limit and the next,
+	// because no sign-out may be evicted. Both are low, because writing or reading the catalog takes several times as
+	// much memory, which a broker with 512 MiB must have outside its memory budget.
+	MaxSignOutBytes = 8 << 20
+	// MaxSharedSignOutBytes limits the sum of all tenants, without the first ReservedSignOutBytes of each.
+	MaxSharedSignOutBytes = 16 << 20
+	// ReservedSignOutBytes is the capacity that other tenants cannot take from a tenant.
+	ReservedSignOutBytes = 64 << 10
+	// MaxSignOutsPerSubject keeps one user from filling the tenant's list by signing in and out. It does not apply to
+	// copies, where one user who exceeds it in two clusters together would block the sign-outs of all others.
+	MaxSignOutsPerSubject = 1000
 	// SignOutGrace is how long a sign-out outlasts its tokens. Brokers accept a token for a minute after its expiry, and
 	// their clocks can differ by another minute.
 	SignOutGrace = 2 * time.Minute
@@ -64,7 +68,19 @@ func (e *SignOut) Ended(c Clock) bool {
 	return !end.After(c.Now()) && !e.RevokedAt.After(c.Cutoff(end.Sub(e.RevokedAt)))
 }
 
-func (e *SignOut) bytes() int { return signOutOverhead + len(e.Subject) + len(e.ID) }
+func (e *SignOut) bytes() int { return signOutOverhead + storedBytes(e.Subject) + storedBytes(e.ID) }
+
+// storedBytes returns the most bytes that a text takes in JSON. All brokers must agree on it, so it uses no encoder.
+func storedBytes(text string) (n int) {
+	for _, r := range text {
+		if r < ' ' || strings.ContainsRune("\"\\<>&\u2028\u2029", r) {
+			n += len(`\u0000`)
+		} else {
+			n += utf8.RuneLen(r)
+		}
+	}
+	return n
+}
 
 // SignOuts is the immutable set of a tenant's sign-outs. A nil SignOuts is empty.
 //
@@ -282,7 +298,9 @@ type SignOutChanges struct {
 // Changes returns the argument of Apply that turns an earlier list into s.
 func (s *SignOuts) Changes(tenant string, since *SignOuts) SignOutChanges {
 	changes := SignOutChanges{Tenant: tenant, ExpiredThrough: s.ExpiredThrough(), Last: s.Last()}
-	for _, e := range s.After(since.Last(), s.Len()) {
+	added := s.After(since.Last(), s.Len())
+	changes.Entries = slices.Grow(changes.Entries, len(added))
+	for _, e := range added {
 		changes.Entries = append(changes.Entries, *e)
 	}
 	return changes

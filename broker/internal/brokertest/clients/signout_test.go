@@ -14,6 +14,7 @@ import (
 	"felix.dev/felix/broker/internal/brokertest"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/tokens"
+	"felix.dev/felix/internal/rules/revocation"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -115,6 +116,25 @@ func TestIssuerSignsOutWhileABrokerIsDown(t *testing.T) {
 		f.AwaitInSync()
 		testkit.Must(t, mint("next cookie"))
 		wantStatus(z, 200)
+	})
+}
+
+func TestLimitOfASubjectDoesNotStopCopies(t *testing.T) {
+	simulateRevocation(t, func(t *testing.T, f *revokedFixture, n *simcluster.Node) {
+		copied := func(subject, id string) admin.SignOut {
+			return admin.SignOut{Tenant: simcluster.Tenant, Subject: subject, ID: id, RevokedAt: time.Now(), Expires: time.Now().Add(time.Hour)}
+		}
+		var entries []admin.SignOut
+		for i := range revocation.MaxSignOutsPerSubject + 1 {
+			entries = append(entries, copied("ann", fmt.Sprint(i)))
+		}
+		testkit.Must(t, n.Admin().MergeSignOuts(t.Context(), append(entries, copied("bob", "laptop"))))
+		f.wantAdmitted(n, "after a copy with another subject's excess", f.sessionToken("bob", "laptop", "1"), false)
+
+		mustSignOut(t, n, signOutOf("0", time.Hour))
+		if _, err := n.Admin().SignOut(t.Context(), signOutOf("new", time.Hour)); !errors.Is(err, &admin.Error{Code: admin.CodeLimitExceeded}) {
+			t.Errorf("a new sign-out of a subject at its limit: got %v, want %s", err, admin.CodeLimitExceeded)
+		}
 	})
 }
 

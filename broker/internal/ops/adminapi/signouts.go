@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +19,9 @@ func (r *Revocations) SignOut(ctx context.Context, req admin.SignOutRequest) (re
 		return result, invalidRevocation("expires is required: pass the time at which the last of the tokens expires")
 	case strings.HasPrefix(req.Subject, serviceAccountPrefix) && !r.ServiceAccountsByOIDC:
 		return result, errServiceAccount()
+	}
+	if err := r.checkSubjectCapacity(req); err != nil {
+		return result, err
 	}
 	// An expired token is stored too, because auth.keep_expired_sessions lets its sessions continue.
 	now := r.Clock.Now()
@@ -37,6 +41,21 @@ func (r *Revocations) SignOut(ctx context.Context, req admin.SignOutRequest) (re
 	result.SignOut = admin.SignOut{Tenant: req.Tenant, Subject: entry.Subject, ID: entry.ID, Expires: entry.Expires, RevokedAt: entry.RevokedAt}
 	result.Unconfirmed = r.confirm(ctx, st, req.Tenant, appliesSignOuts)
 	return result, nil
+}
+
+// checkSubjectCapacity returns an error if a sign-out would exceed the limit of its subject. Concurrent requests can
+// exceed that limit by their number.
+func (r *Revocations) checkSubjectCapacity(req admin.SignOutRequest) error {
+	if r.Loading() {
+		return errLoading()
+	}
+	stored := r.Store.State().Revocations(req.Tenant).SignOuts()
+	if len(stored.Of(req.Subject)) < revocation.MaxSignOutsPerSubject || stored.Get(req.Subject, req.ID) != nil {
+		return nil
+	}
+	return &admin.Error{Code: admin.CodeLimitExceeded, Retry: admin.RetryFatal, Message: fmt.Sprintf(
+		"subject %.100q would have more than %d sign-outs, so the token stays valid until it expires: revoke the subject to end it now",
+		req.Subject, revocation.MaxSignOutsPerSubject)}
 }
 
 // MergeSignOuts implements admin.Config.Revocations.
