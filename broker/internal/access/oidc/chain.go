@@ -69,11 +69,16 @@ func unverifiedClaims(token string) map[string]any {
 }
 
 // refineRejection replaces err with the more specific reason in mismatch, if err shows only that the next verifier did
-// not recognize the token. Otherwise it returns err.
+// not recognize the token. A forged token of a configured issuer gets no hint, so no other forged token of a foreign
+// issuer may get one: the difference would show a stranger which tenants, issuers and audiences exist.
 func refineRejection(err error, mismatch auth.Reason) error {
 	e, ok := errors.AsType[*auth.Error](err)
-	if ok && mismatch != "" && slices.Contains([]auth.Reason{auth.ReasonUnknownTenant, auth.ReasonAlgorithm, auth.ReasonSignature}, e.Reason) {
+	switch {
+	case !ok || mismatch == "":
+	case slices.Contains([]auth.Reason{auth.ReasonUnknownTenant, auth.ReasonAlgorithm, auth.ReasonSignature}, e.Reason):
 		return &auth.Error{Reason: mismatch}
+	case e.Reason == auth.ReasonMalformed:
+		return &auth.Error{Reason: e.Reason, Err: e.Err}
 	}
 	return err
 }

@@ -88,6 +88,26 @@ func TestVerify(t *testing.T) {
 	}
 }
 
+func TestHintsDoNotRevealTenantsOrIssuers(t *testing.T) {
+	idp := oidctest.Start(t, oidctest.NewKey(t, "1", "ES256"))
+	verifier, _ := trust(t, idp, Config{MinInterval: time.Millisecond})
+	key, err := auth.GenerateKey(nil)
+	testkit.Must(t, err)
+	set, err := auth.NewKeySet(key.Public())
+	testkit.Must(t, err)
+	signed, err := auth.NewVerifier(auth.Config{Keys: auth.StaticKeys{"shop": set}})
+	testkit.Must(t, err)
+	untrusted := oidctest.NewKey(t, "2", "ES256")
+	for _, tenant := range []string{"shop", "unknown"} {
+		for _, issuer := range []string{idp.URL, idp.URL + "/other"} {
+			_, err := verifier.Before(signed).Verify(t.Context(), tenant, idp.Token(untrusted, map[string]any{"iss": issuer, "sub": 42}))
+			if e, ok := errors.AsType[*auth.Error](err); !ok || e.Hint != "" {
+				t.Errorf("an untrusted token of %s for tenant %s: got %#v, want a rejection without a hint", issuer, tenant, err)
+			}
+		}
+	}
+}
+
 func TestKeyRotationAndOutage(t *testing.T) {
 	first, second := oidctest.NewKey(t, "1", "ES256"), oidctest.NewKey(t, "2", "ES256")
 	idp := oidctest.Start(t, first)
