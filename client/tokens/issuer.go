@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -117,8 +118,14 @@ func checkSubject(subject string) error {
 	if subject == "" || len(subject) > revocation.MaxSubjectBytes || !utf8.ValidString(subject) {
 		return fmt.Errorf("the subject %.40q must be 1 to %d bytes of UTF-8", subject, revocation.MaxSubjectBytes)
 	}
+	if reservedSubject.MatchString(subject) {
+		return fmt.Errorf("the subject %.40q is reserved; use the user's ID, or add a prefix to it", subject)
+	}
 	return nil
 }
+
+// reservedSubject matches the subjects that brokers refuse to revoke, and the one whose ban would stop all sign-outs.
+var reservedSubject = regexp.MustCompile(`^(system:serviceaccount:|felix://|` + adminSubject + `$)`)
 
 // sessionID returns the sid claim of a login session.
 func sessionID(session string) string {

@@ -80,6 +80,15 @@ func TestMintRejectsAmbiguousGrants(t *testing.T) {
 	}
 }
 
+func TestMintRejectsSubjectsThatCannotBeRevoked(t *testing.T) {
+	issuer, _ := newIssuer(t)
+	for _, subject := range []string{"system:serviceaccount:a:b", "felix://operator", "felix://mirror", adminSubject} {
+		if _, err := issuer.Mint(Options{Subject: subject, Read: []Grant{{Name: "s", AllKeys: true}}}); err == nil {
+			t.Errorf("Mint for %q: got a token, want an error", subject)
+		}
+	}
+}
+
 func TestSessionIDEqualsThatOfNode(t *testing.T) {
 	issuer, verifier := newIssuer(t)
 	token, err := issuer.Mint(Options{Subject: "ann", Session: "s", Read: []Grant{{Name: "s", AllKeys: true}}})

@@ -39,6 +39,8 @@ const MAX_SUBJECT_BYTES = 512;
 /** The subject of the short-lived tokens with which the issuer calls the admin API. */
 const ADMIN_SUBJECT = "felix-token-issuer";
 const ADMIN_TOKEN_SECONDS = 60;
+/** Brokers refuse to revoke these subjects. */
+const RESERVED_SUBJECT = /^(system:serviceaccount:|felix:\/\/)/;
 
 /** Mints and revokes the tokens of one tenant. It holds the signing key, so never use it in a page. */
 export class TokenIssuer {
@@ -129,6 +131,9 @@ function checkSubject(value: unknown): string {
   const subject = requireText("subject", value);
   if (new TextEncoder().encode(subject).length > MAX_SUBJECT_BYTES) {
     throw new RangeError(`subject must have at most ${MAX_SUBJECT_BYTES} bytes`);
+  }
+  if (RESERVED_SUBJECT.test(subject) || subject === ADMIN_SUBJECT) { // a ban of the latter would stop all sign-outs
+    throw new RangeError(`subject ${JSON.stringify(subject)} is reserved; use the user's ID, or add a prefix to it`);
   }
   return subject;
 }

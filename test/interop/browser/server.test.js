@@ -46,6 +46,9 @@ test("mint rejects options that would grant more than intended", async () => {
     { writeCache: { cache: "c", key: "a*" } },
     { writeCache: { cache: "c", key: "\ud800" } },
     { read: "demo", subject: 42 },
+    { read: "demo", subject: "system:serviceaccount:a:b" },
+    { read: "demo", subject: "felix://operator" },
+    { read: "demo", subject: "felix-token-issuer" },
     { read: "demo", session: undefined },
   ]) {
     await assert.rejects(tokens.mint({ subject: "ann", ...options }), (e) => e instanceof TypeError || e instanceof RangeError, JSON.stringify(options));
