@@ -182,6 +182,10 @@ func (s *Server) listRevocations(w http.ResponseWriter, r *http.Request, p Princ
 	if err != nil {
 		return err
 	}
+	copiesSignOuts, err := parseSwitch(r, "copies_sign_outs")
+	if err != nil {
+		return err
+	}
 	params := r.URL.Query()
 	st, tenants, err := s.readableRevocations(r.Context(), p, params.Get("tenant"))
 	if err != nil {
@@ -192,6 +196,9 @@ func (s *Server) listRevocations(w http.ResponseWriter, r *http.Request, p Princ
 		revision += st.Revocations(tenant).Revision()
 	}
 	page := RevocationList{Revocations: []Revocation{}, Revision: strconv.FormatUint(revision, 16), SignOuts: summarizeSignOuts(st, tenants)}
+	if lifted && !copiesSignOuts && len(page.SignOuts) > 0 {
+		s.warnOfOmittedSignOuts(r, p)
+	}
 	if page.Revision != params.Get("unless_revision") {
 		page.fill(st, tenants, params.Get("after"), params.Get("subject"), lifted)
 	}

@@ -1,9 +1,11 @@
 package admin
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -62,6 +64,26 @@ func (*fakeRevocations) MergeSignOuts(context.Context, string, []SignOut) error 
 func revocationOf(tenant, subject string) Revocation {
 	at := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	return Revocation{Tenant: tenant, Subject: subject, Cutoff: at, RevokedAt: at}
+}
+
+func TestCopyWithoutSignOutsIsLogged(t *testing.T) {
+	var log bytes.Buffer
+	store := newFakeRevocations(t)
+	h := newTestServer(t, func(c *Config) { c.Revocations, c.Log = store, slog.New(slog.NewTextHandler(&log, nil)) })
+	wantWarnings := func(q RevocationQuery, want int) {
+		t.Helper()
+		_, err := h.client("t1", "tenant.manage:tenant:t1").Revocations(t.Context(), q)
+		testkit.Must(t, err)
+		if got := strings.Count(log.String(), "without their sign-outs"); got != want {
+			t.Fatalf("warnings after a list with %+v: got %d, want %d", q, got, want)
+		}
+	}
+	wantWarnings(RevocationQuery{Lifted: true}, 0)
+	entry := revocation.SignOut{Subject: "ann", ID: "1", RevokedAt: time.Now(), Expires: time.Now().Add(time.Hour)}
+	testkit.Must(t, store.cat.MergeSignOuts(catalog.MergeSignOuts{Tenant: "t1", Entries: []revocation.SignOut{entry}}))
+	wantWarnings(RevocationQuery{}, 0)
+	wantWarnings(RevocationQuery{Lifted: true, CopiesSignOuts: true}, 0)
+	wantWarnings(RevocationQuery{Lifted: true}, 1)
 }
 
 func TestRevocationsNeedATenantWidePermission(t *testing.T) {

@@ -91,6 +91,9 @@ type RevocationQuery struct {
 	Tenant string
 	// Lifted includes the entries that record a lift or an expiry, which a copy of the list needs.
 	Lifted bool
+	// CopiesSignOuts declares that the caller copies the sign-outs too. With Lifted alone, brokers log a warning if the
+	// copy omits any.
+	CopiesSignOuts bool
 	// UnlessRevision omits all entries if the revision still has this value.
 	UnlessRevision string
 }
@@ -118,6 +121,9 @@ func (c *Client) Revocations(ctx context.Context, q RevocationQuery) (all Revoca
 	}
 	if q.Lifted {
 		params.Set("lifted", "true")
+	}
+	if q.CopiesSignOuts {
+		params.Set("copies_sign_outs", "true")
 	}
 	for {
 		var page RevocationList

@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/net/netutil"
+	"golang.org/x/time/rate"
 )
 
 // Config configures a Server.
@@ -110,6 +111,8 @@ type Server struct {
 	cfg     Config
 	handler http.Handler
 	copies  *copyTracker
+
+	omittedSignOuts rate.Sometimes // limits a warning
 }
 
 // New validates cfg and returns a Server.
@@ -123,7 +126,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{cfg: cfg, copies: newCopyTracker()}
+	s := &Server{cfg: cfg, copies: newCopyTracker(), omittedSignOuts: rate.Sometimes{Interval: time.Minute}}
 	s.handler = s.verifyingCertificates(s.routes())
 	return s, nil
 }

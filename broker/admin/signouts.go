@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strconv"
@@ -118,4 +119,13 @@ func summarizeSignOuts(st *catalog.State, tenants []string) (all []SignOutSummar
 		}
 	}
 	return all
+}
+
+// warnOfOmittedSignOuts reports a copy of the revocations by release 0.5.0. Refusing it would also stop the copy of
+// revoked subjects, and fail every backup.
+func (s *Server) warnOfOmittedSignOuts(r *http.Request, p Principal) {
+	s.omittedSignOuts.Do(func() {
+		s.cfg.Log.WarnContext(r.Context(), "a mirror or backup copies revocations without their sign-outs; upgrade it to 0.6.0 or later",
+			slog.String("principal", p.ID()), slog.String("remote", r.RemoteAddr))
+	})
 }

@@ -953,6 +953,10 @@ paths:
           in: query
           description: Include the entries that record a lift or an expiry, which a copy of the list needs.
           schema: {type: boolean, default: false}
+        - name: copies_sign_outs
+          in: query
+          description: Declares that the caller copies the sign-outs too. With `lifted` alone, the broker logs a warning if there are any.
+          schema: {type: boolean, default: false}
         - name: after
           in: query
           description: The `next` of the previous page.

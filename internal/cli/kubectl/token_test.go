@@ -82,3 +82,27 @@ func TestRevocationsEscapesSubjects(t *testing.T) {
 		}
 	}
 }
+
+func TestSignOut(t *testing.T) {
+	w := newTestEnv(t)
+	w.trustIssuers("sales")
+	signOut := []string{"token", "sign-out", "--subject", "ann", "--id", "1", "--keep", "1h"}
+	w.fails("release without sign-outs", signOut...)
+	w.fails("--keep of at least 1s", signOut[:6]...)
+
+	result := admin.SignOutResult{SignOut: admin.SignOut{Tenant: "sales", Subject: "ann\x1b[2J", ID: "1", RevokedAt: now, Expires: now.Add(time.Hour)}}
+	w.Brokers.SetRevocation(annRevoked())
+	w.Brokers.SetSignOut(result)
+	for _, args := range [][]string{signOut, {"token", "sign-outs"}} {
+		if got, want := w.ok(args...), `ann\x1b[2J`; !strings.Contains(got, want) {
+			t.Errorf("%v: got %q, want it to contain %q", args, got, want)
+		}
+	}
+	want := []string{`POST /v1/revocations/sign-outs {"expires":"` + now.Add(time.Hour).Format(time.RFC3339Nano) + `","id":"1","subject":"ann","tenant":"sales"}`}
+	if d := cmp.Diff(want, w.Brokers.Calls()); d != "" {
+		t.Errorf("requests (-want +got)\n%s", d)
+	}
+	result.Unconfirmed = []admin.Unconfirmed{{Kind: "relay", Name: "edge", Reason: "ignores sign-outs", Ignores: true}}
+	w.Brokers.SetSignOut(result)
+	w.fails("not confirmed by relay edge: ignores sign-outs", signOut...)
+}

@@ -212,7 +212,8 @@ func (m *Mirror) compareSignOuts(ctx context.Context, scope revocations.Scope, s
 	if len(missing) == 0 {
 		return wrap("target", err)
 	}
-	return fmt.Errorf("the target lacks %s, or hides them from its token; check 'felix mirror run' and its log", term.Plural(len(missing), "sign-out"))
+	return fmt.Errorf("the target lacks %s, or hides them from its token; check the log of 'felix mirror run', which must be 0.6.0 or later",
+		term.Plural(len(missing), "sign-out"))
 }
 
 // explainRevoked adds the remedy to the error for a revoked token or certificate.

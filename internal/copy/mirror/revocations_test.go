@@ -151,6 +151,19 @@ func TestSignOutsReachTheStandby(t *testing.T) {
 	})
 }
 
+// A mirror of release 0.5.0 copies everything except the sign-outs.
+func TestStatusReportsMissingSignOuts(t *testing.T) {
+	withRegions(t, func(t *testing.T, east, west *region) {
+		west.copyOnce(east)
+		_, err := east.api.SignOut(t.Context(), admin.SignOutRequest{Tenant: simcluster.Tenant, Subject: "ann", ID: "1", Expires: time.Now().Add(time.Hour)})
+		testkit.Must(t, err)
+		time.Sleep(maxUnconfirmed + time.Second)
+		if status, err := west.mirrorOf(east).Status(t.Context()); err != nil || !strings.Contains(status.RevocationError, "lacks 1 sign-out") {
+			t.Errorf("status: got %q, %v, want the missing sign-out", status.RevocationError, err)
+		}
+	})
+}
+
 func TestRevocationsPrecedeRecords(t *testing.T) {
 	withRegions(t, func(t *testing.T, east, west *region) {
 		slow := west.observed(func(r *http.Request) {

@@ -62,7 +62,7 @@ func ReadPermission(tenant string) string { return "stream.read on stream:" + te
 
 // Read returns the lists in a scope. An earlier release and a missing permission are not errors.
 func Read(ctx context.Context, from Broker, s Scope) (Lists, error) {
-	all, err := from.Revocations(ctx, admin.RevocationQuery{Lifted: true})
+	all, err := from.Revocations(ctx, admin.RevocationQuery{Lifted: true, CopiesSignOuts: true})
 	if admin.IsUnknownPath(err) {
 		return Lists{}, nil
 	} else if err != nil {

@@ -3,12 +3,15 @@
 package compat
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -49,4 +52,29 @@ func TestSignOutsAfterAnUpgrade(t *testing.T) {
 	d.wantRefused(t, d.brokers[0], released)
 	d.startAll(t, current)
 	wantError(released, "revoked", "pub", "s", "after", "--token-file", tokenFile)
+}
+
+// TestSignOutsInAMixedCluster verifies that an upgraded broker stores no sign-out that its peers of 0.5.0 would ignore.
+func TestSignOutsInAMixedCluster(t *testing.T) {
+	t.Parallel()
+	released := releases[4]
+	d := newCluster(t, released, 2)
+	d.startAll(t, released)
+	d.awaitHealthy(t)
+	upgrade := func(b *broker) {
+		stop(t, syscall.SIGTERM, b)
+		d.start(t, b, current)
+		d.awaitHealthy(t)
+	}
+	signOut := admin.SignOutRequest{Tenant: d.client.Tenant, Subject: "ann", ID: "1", Expires: time.Now().Add(time.Hour)}
+	upgrade(d.brokers[0])
+	if _, err := d.admin().SignOut(t.Context(), signOut); !errors.Is(err, &admin.Error{Code: admin.CodeRefused}) {
+		t.Errorf("sign out in a mixed cluster: got %v, want %s", err, admin.CodeRefused)
+	}
+	d.wantFinalized(t, released.format)
+	upgrade(d.brokers[1])
+	d.felix(t, current, "cluster", "finalize")
+	if result, err := d.admin().SignOut(t.Context(), signOut); err != nil || len(result.Unconfirmed) > 0 {
+		t.Errorf("sign out after finalizing: got %+v, %v, want it confirmed by both brokers", result, err)
+	}
 }

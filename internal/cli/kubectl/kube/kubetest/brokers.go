@@ -27,6 +27,7 @@ type Brokers struct {
 	groups                  admin.ConsumerGroupList
 	subscriptions           []admin.Subscription
 	revocation              *admin.RevocationResult // nil if the brokers predate revocation
+	signOut                 admin.SignOutResult
 	metrics                 []string
 	calls                   []string
 	requestIDs              []string
@@ -252,14 +253,26 @@ func (b *Brokers) SetRevocation(r admin.RevocationResult) {
 	b.revocation = &r
 }
 
+// SetSignOut is like SetRevocation for sign-outs, which also need a call of SetRevocation.
+func (b *Brokers) SetSignOut(r admin.SignOutResult) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.signOut = r
+}
+
 func (b *Brokers) serveRevocations(w http.ResponseWriter, r *http.Request) {
+	isSignOut := strings.HasSuffix(r.URL.Path, "/sign-outs")
 	switch {
 	case b.revocation == nil:
 		writeJSON(w, http.StatusNotFound, &admin.Error{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Detail: &admin.Detail{Reason: "unknown_path"}})
+	case r.Method == http.MethodGet && isSignOut:
+		writeJSON(w, http.StatusOK, admin.SignOutList{SignOuts: []admin.SignOut{b.signOut.SignOut}})
 	case r.Method == http.MethodGet:
 		writeJSON(w, http.StatusOK, admin.RevocationList{Revocations: []admin.Revocation{b.revocation.Revocation}})
 	case b.recordCall(r) != nil:
 		w.WriteHeader(http.StatusBadRequest)
+	case isSignOut:
+		writeJSON(w, http.StatusOK, b.signOut)
 	default:
 		writeJSON(w, http.StatusOK, b.revocation)
 	}
