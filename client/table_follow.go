@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client/internal/backoff"
@@ -14,6 +15,10 @@ import (
 
 // tableRowBytes estimates the memory of a table's entry, without its key and value. An origin takes as much again.
 const tableRowBytes = 64
+
+// partialWait is how long a table waits for all shards, before it shows the values that it withholds only because
+// publishers disagree about shards. An unavailable shard must not freeze the keys of the others.
+const partialWait = 2 * time.Second
 
 var errTableGap = errors.New("records were removed or lost before the table read them")
 
@@ -32,24 +37,25 @@ type recordOrigin struct {
 // tableRows is a set of keys and values. The zero value is empty.
 type tableRows struct {
 	values  map[string]string
-	origins map[string]recordOrigin // by key; nil without TableConfig.FollowRetention
+	origins map[string]recordOrigin // by key; nil unless the rows are held or follow retention
 	bytes   int64
+	// rowBytes is what a key counts for TableConfig.MaxBytes, without its text.
+	rowBytes int
 }
 
 func newTableRows(cfg *TableConfig) *tableRows {
-	r := &tableRows{values: map[string]string{}}
+	r := &tableRows{values: map[string]string{}, rowBytes: tableRowBytes}
 	if cfg.FollowRetention {
-		r.origins = map[string]recordOrigin{}
+		r.origins, r.rowBytes = map[string]recordOrigin{}, 2*tableRowBytes
 	}
 	return r
 }
 
-func (r *tableRows) size(key, value string) int64 {
-	if r.origins != nil {
-		return int64(2*tableRowBytes + len(key) + len(value))
-	}
-	return int64(tableRowBytes + len(key) + len(value))
+func newHeldRows() *tableRows {
+	return &tableRows{values: map[string]string{}, origins: map[string]recordOrigin{}, rowBytes: tableRowBytes}
 }
+
+func (r *tableRows) size(key, value string) int64 { return int64(r.rowBytes + len(key) + len(value)) }
 
 // apply stores or deletes a value, and reports whether that changed anything. It returns false for fits, and changes
 // nothing, if the rows would exceed maxBytes.
@@ -87,6 +93,9 @@ type tableFeed struct {
 	// held has the values that arrived after an interruption, and that another shard may have replaced or deleted. They
 	// become visible when the table is synced again.
 	held *tableRows
+	// partialAt is when partialWait ends, or zero if it has not begun. partial is set from then until the table is synced.
+	partialAt time.Time
+	partial   bool
 
 	poller   sync.WaitGroup // pollRetention
 	removals chan *removal
@@ -94,7 +103,7 @@ type tableFeed struct {
 }
 
 func (t *Table) subscribe(ctx context.Context) (_ *tableFeed, err error) {
-	f := &tableFeed{table: t, load: newTableRows(&t.cfg), held: newTableRows(&t.cfg), removals: make(chan *removal)}
+	f := &tableFeed{table: t, load: newTableRows(&t.cfg), held: newHeldRows(), removals: make(chan *removal)}
 	f.ctx, f.stop = context.WithCancelCause(t.lifetime)
 	var opened atomic.Bool
 	var retried atomic.Pointer[error]
@@ -175,7 +184,7 @@ func (f *tableFeed) follow() error {
 func (f *tableFeed) applyBatch(batch ShardBatch) {
 	var holdBelow uint64
 	if f.load == nil && !f.table.synced {
-		holdBelow = f.sub.replaceableBelow(batch.Shard)
+		holdBelow = f.replaceableBelow(batch.Shard)
 	}
 	for i := 0; i < len(batch.Events) && f.ctx.Err() == nil; i++ {
 		e := &batch.Events[i]
@@ -198,15 +207,39 @@ func (f *tableFeed) applyBatch(batch ShardBatch) {
 	}
 }
 
-// replaceableBelow returns the offset below which a shard's stored records can have successors in other shards.
-func (a *StreamSubscription) replaceableBelow(shard uint32) uint64 {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	l := a.plan.Layout()
-	if l.Placement().Spread() {
-		return shardplan.Open
+// replaceableBelow returns the offset below which a shard's values must wait for their successors in other shards.
+func (f *tableFeed) replaceableBelow(shard uint32) uint64 {
+	l := f.layout()
+	if !l.Placement().Spread() || f.partial {
+		return l.LastTail(shard)
 	}
-	return l.LastTail(shard)
+	if f.partialAt.IsZero() {
+		f.partialAt = time.Now().Add(partialWait)
+	}
+	return shardplan.Open
+}
+
+func (f *tableFeed) layout() shardplan.Layout {
+	f.sub.mu.Lock()
+	defer f.sub.mu.Unlock()
+	return f.sub.plan.Layout()
+}
+
+func (f *tableFeed) awaitsPartial() bool { return !f.partialAt.IsZero() && !f.partial }
+
+// showPartial shows the held values once partialWait has passed, except those that precede an addition of shards.
+func (f *tableFeed) showPartial() {
+	if !f.awaitsPartial() || time.Now().Before(f.partialAt) {
+		return
+	}
+	f.partial = true
+	l := f.layout()
+	for key, value := range f.held.values {
+		if at := f.held.origins[key]; at.offset >= l.LastTail(at.shard) && f.ctx.Err() == nil {
+			f.store(f.held, tableRecord{key: key, deleted: true})
+			f.show(tableRecord{key: key, value: value, origin: at})
+		}
+	}
 }
 
 // store applies a record to rows, and reports whether they have changed. It ends the feed if they exceed their limit.
@@ -246,7 +279,7 @@ func (f *tableFeed) showLoaded() {
 		f.load = nil
 	}
 	held := f.held
-	f.held = newTableRows(&f.table.cfg)
+	f.held, f.partialAt, f.partial = newHeldRows(), time.Time{}, false
 	for key, value := range held.values {
 		if f.ctx.Err() == nil {
 			f.show(tableRecord{key: key, value: value, origin: held.origins[key]})

@@ -102,13 +102,15 @@ func (p *retentionPoller) bounds(ctx context.Context, t *Table, shard uint32, at
 	return offset, offset, nil
 }
 
-// nextBatch returns the subscription's next events. While it waits, it applies the removals that become due.
+// nextBatch returns the subscription's next events. While it waits, it applies the removals and the held values that
+// become due.
 func (f *tableFeed) nextBatch() (ShardBatch, error) {
-	if !f.table.cfg.FollowRetention {
+	if !f.table.cfg.FollowRetention && !f.awaitsPartial() {
 		return f.sub.NextBatch(f.ctx)
 	}
 	for {
 		f.applyDueRemoval()
+		f.showPartial()
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(f.ctx, removalCheckInterval)
 		batch, err := f.sub.NextBatch(ctx)
