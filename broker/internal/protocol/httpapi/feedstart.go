@@ -43,6 +43,7 @@ func (f *follower) subscribeAll() ([]*subscription, error) {
 // trySubscribeAll postpones an unavailable shard, so that the other shards can start. It fails instead if that shard must
 // start at the latest offset, which an event id cannot express, if the shard's first offset is needed to report a
 // recreation, or if the shard can have a selected key's older records. Any shard can if the shard count is unconfirmed.
+// It also fails after an abandoned survey, because the client would have replaced values for as long as the outage lasts.
 func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 	f.describe = sync.OnceValues(func() (service.Description, *stream.Error) { return f.request.Describe(f.request.name, nil) })
 	st, shards, err := f.selectShards(countKnown)
@@ -68,7 +69,7 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 		})
 	}
 	f.tasks.Wait()
-	partial := f.others == earliest && !f.recreated && countKnown && historyKnown && slices.Contains(errs, nil)
+	partial := f.others == earliest && !f.recreated && countKnown && historyKnown && !f.surveyAbandoned && slices.Contains(errs, nil)
 	f.postponed = nil
 	var outdated error
 	for i, o := range openings {
