@@ -5,7 +5,6 @@ package bulk
 import (
 	"context"
 	"flag"
-	"net/http"
 	"sync"
 	"testing"
 	"time"
@@ -16,8 +15,6 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/testkit"
-	"felix.dev/felix/internal/testkit/proc"
-	"felix.dev/felix/test/release/release"
 )
 
 var streamCount = flag.Int("streams", 2000, "number of FelixStreams in BenchmarkCluster")
@@ -35,24 +32,6 @@ const (
 
 func BenchmarkCluster(b *testing.B) {
 	newTestEnv(b, startCluster(b)).measureAll(b, *streamCount, v1alpha1.DurabilityQuorum)
-}
-
-// BenchmarkReleased uses a standalone broker of each release, and a tenth of the streams.
-func BenchmarkReleased(b *testing.B) {
-	for _, r := range release.All {
-		b.Run(r.Commit[:8], func(b *testing.B) {
-			_, felix, err := release.BuildQuickly(b.Context(), "../../..", r.Commit)
-			testkit.Must(b, err)
-			addr := testkit.FreeAddr(b)
-			proc.Runner{Dir: b.TempDir()}.Start(b, felix, "serve", "--dev", "--data", "data", "--listen", testkit.FreeAddr(b), "--admin", addr)
-			broker := &admin.Client{BaseURL: "http://" + addr, HTTP: http.DefaultClient}
-			testkit.Retry(b, "the broker starts", 100*time.Millisecond, func(ctx context.Context) error {
-				_, err := broker.Streams(ctx, "", "")
-				return err
-			})
-			newTestEnv(b, proxyTo(b, broker)).measureAll(b, *streamCount/10, v1alpha1.DurabilityDurable)
-		})
-	}
 }
 
 // bulkRun is the state of one benchmark.
