@@ -16,6 +16,9 @@ export class Client {
 
   constructor(options: ClientOptions) {
     const { url, tenant, token, timeoutMs = 30_000 } = options;
+    if ((token as unknown) instanceof Promise) {
+      throw new TypeError("the option token is a promise; pass your token function without calling it");
+    }
     if (!url || !tenant || typeof tenant !== "string" || !["string", "function"].includes(typeof token)) {
       throw new TypeError("a Felix client requires the options url, tenant and token");
     }

@@ -35,7 +35,8 @@ export async function fetchToken(token: ClientOptions["token"], signal: AbortSig
     return null;
   }
   if (typeof result !== "string" || result.trim() === "") {
-    throw clientError("unauthenticated", "fatal", "the token must be a string that is not empty");
+    const remedy = typeof token === "function" ? "; return only the token from the token function, or null if the user is signed out" : "";
+    throw clientError("unauthenticated", "fatal", `the token must be a string that is not empty, but is ${typeof result === "string" ? "empty" : typeof result}${remedy}`);
   }
   // A proxy's login page or an error's body can be private, so it goes neither to the broker nor into the message.
   if (typeof token === "function" && /^\s*[<{]/.test(result)) {

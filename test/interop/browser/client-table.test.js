@@ -202,7 +202,8 @@ for (const [name, failure, message] of [
   ["a login page", () => "<!doctype html><title>Sign in</title>", /returned HTML/],
   ["an exception", () => Promise.reject(new Error("status 502")), /status 502/],
   ["a rejected token", () => "rejected", /unauthenticated/],
-  ["a missing result", () => undefined, /must be a string/],
+  ["a missing result", () => undefined, /must be a string.* but is undefined; return only the token/],
+  ["a parsed response", () => ({ token: "good" }), /must be a string.* but is object; return only the token/],
 ]) {
   test(`a table reports and outlasts ${name} from the token function`, async (t) => {
     let token = failure;
@@ -219,6 +220,10 @@ for (const [name, failure, message] of [
     assert.deepEqual([...stateOf(table), table.lastError], [{ a: "1" }, true, undefined, undefined]);
   });
 }
+
+test("a client rejects the promise of a token function that was called by mistake", (t) => {
+  assert.throws(() => script(t, { token: Promise.resolve("good") }), /token is a promise/);
+});
 
 test("a table reports the failure of a shard that it retries", async (t) => {
   const { stream, send, wait, requests } = script(t);

@@ -1,7 +1,9 @@
 // The manual's projects for React, Vue and Svelte, run under Vite with the packed client.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { appendFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { createServer as createHttpServer } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import react from "@vitejs/plugin-react";
@@ -96,7 +98,7 @@ describeInBrowsers("frameworks", (launch) => {
   before(async () => (browser = await launch()));
   after(() => browser?.close());
 
-  test("the tutorial's page follows changes, a restart, ten saves and a sign-out in another tab", async (t) => {
+  test("the tutorial's page follows changes, a restart, ten saves, sign-outs and a changed user", async (t) => {
     const sandbox = new Sandbox();
     t.after(() => sandbox.close());
     const ports = { 5001: await freePort(), 5080: await freePort(), 5173: await freePort(), 8001: await freePort() };
@@ -124,7 +126,7 @@ describeInBrowsers("frameworks", (launch) => {
 
     await broker.child.stop();
     await shows(page, /cannot connect/);
-    await start();
+    const restarted = await start();
     await shows(page, /Live/);
 
     const source = readFileSync(join(cwd, "App.jsx"), "utf8");
@@ -147,6 +149,29 @@ describeInBrowsers("frameworks", (launch) => {
     await shows(page, /signed out/);
     await showsList(page, []);
     await hasOpenSockets(page, 0);
+    await page.getByText("Sign out").click();
+
+    // A sign-in replaces the session that another tab is showing.
+    await page.getByText("Sign in as ann").click();
+    await showsList(page, ["acme/van-1: 57 km/h"]);
+    await other.getByText("Sign in as bob").click();
+    await showsList(other, ["borealis/bike-1: 18 km/h"]);
+    await showsList(page, []);
+
+    // The backend repeats a revocation that the broker's outage made fail.
+    const token = await other.evaluate(async () => (await fetch("/api/token")).text());
+    await restarted.child.stop();
+    const refusal = createHttpServer((_, response) => response.writeHead(404).end()).listen(ports[5001], "127.0.0.1");
+    t.after(() => refusal.close());
+    const refused = once(refusal, "request"); // fails the call at once, where a closed port takes 15 s
+    await other.getByText("Sign out").click();
+    await refused;
+    await new Promise((resolve) => refusal.close(resolve));
+    await start();
+    await eventually(async () => {
+      const value = withPorts("http://127.0.0.1:5080/v1/streams/dev/default/vehicles/value?key=borealis/bike-1");
+      assert.equal((await fetch(value, { headers: { Authorization: `Bearer ${token}` } })).status, 401, "status for the signed-out token");
+    });
   });
 
   for (const [name, framework] of Object.entries(frameworks)) {
