@@ -45,12 +45,9 @@ func ClientAddress(b *v1alpha1.FelixBroker) string {
 	return net.JoinHostPort(ClientServiceName(b)+"."+b.Namespace+".svc", strconv.Itoa(int(QUICPort(b))))
 }
 
-// Connection returns b's connection ConfigMap for a namespace. ca is b's own CA ConfigMap.
-func Connection(b *v1alpha1.FelixBroker, ca *corev1.ConfigMap, namespace string) *corev1.ConfigMap {
-	storing := b.Name
-	if b.IsRelay() && b.Spec.Upstream.BrokerRef != nil {
-		storing = b.Spec.Upstream.BrokerRef.Name
-	}
+// Connection returns b's connection ConfigMap for a namespace. ca is b's own CA ConfigMap, and storing names the
+// FelixBroker that stores the records.
+func Connection(b *v1alpha1.FelixBroker, ca *corev1.ConfigMap, namespace, storing string) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace: namespace,

@@ -37,8 +37,8 @@ func (r *Reconciler) addFinalizer(ctx context.Context, b *v1alpha1.FelixBroker) 
 
 // finalizeDeletion cleans up after a FelixBroker that is being deleted, and removes the finalizer. If the FelixBroker
 // is protected, it returns the reason instead. FelixStreams and FelixCaches protect their FelixBroker unless its
-// deletionPolicy is Delete. So do those of other namespaces, as sharedBlocker describes, and a volume that must be retained and that stopping its pod would destroy. Nothing is
-// protected in a terminating namespace.
+// deletionPolicy is Delete. So do those of other namespaces, as sharedBlocker describes, and a volume that must be
+// retained and that stopping its pod would destroy. Nothing is protected in a terminating namespace.
 func (r *Reconciler) finalizeDeletion(ctx context.Context, b *v1alpha1.FelixBroker) (protected string, err error) {
 	if !controllerutil.ContainsFinalizer(b, Finalizer) {
 		return "", nil
@@ -64,19 +64,19 @@ func (r *Reconciler) finalizeDeletion(ctx context.Context, b *v1alpha1.FelixBrok
 		}
 	}
 	if !terminating {
-		shared, err := r.sharedObjectsOf(ctx, b)
-		if err != nil {
-			return "", err
-		}
-		if protected = sharedBlocker(b, shared); protected != "" {
-			return protected, r.cancelForegroundDeletion(ctx, b)
-		}
 		// The remaining steps are irreversible, so read the FelixBroker from the API server. The cache may contain a
 		// deleted FelixBroker whose name and PVCs now belong to a new FelixBroker. Skip the read in a terminating
 		// namespace, where no new object can be created and the operator may have lost its RoleBinding.
 		uid := b.UID
 		if err := r.cfg.Live.Get(ctx, client.ObjectKeyFromObject(b), b); err != nil || b.UID != uid {
 			return "", client.IgnoreNotFound(err)
+		}
+		shared, err := r.sharedObjectsOf(ctx, b)
+		if err != nil {
+			return "", err
+		}
+		if protected = sharedBlocker(b, shared); protected != "" {
+			return protected, r.cancelForegroundDeletion(ctx, b)
 		}
 		if protected, err = r.volumeDeletionBlocker(ctx, b); err != nil {
 			return "", err

@@ -8,9 +8,11 @@ import (
 	authorizationv1 "k8s.io/api/authorization/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/plan"
 )
 
@@ -18,7 +20,7 @@ const (
 	// How long the result of a relay pool's access check is reused.
 	accessAllowedTTL = time.Minute
 	accessDeniedTTL  = 10 * time.Second
-	// maxAccessStreams limits the cost of an access check. The check is skipped in a namespace with more FelixStreams.
+	// maxAccessStreams limits the cost of an access check. The check is skipped if there are more FelixStreams.
 	maxAccessStreams = 100
 )
 
@@ -53,22 +55,45 @@ func (r *Reconciler) checkUpstreamAccess(ctx context.Context, b *v1alpha1.FelixB
 	return nil
 }
 
-// upstreamDenied reports whether the namespace has FelixStreams and the pool's ServiceAccount may use none of them. It
-// returns false if there are more than maxAccessStreams FelixStreams.
+// streamsToCheck returns the FelixStreams that a pool could serve: those of its namespace, and those that other namespaces
+// store in it. It returns none if there are only the latter, because each team decides whether to use the pool.
+func (r *Reconciler) streamsToCheck(ctx context.Context, b *v1alpha1.FelixBroker) ([]types.NamespacedName, error) {
+	var all v1alpha1.FelixStreamList
+	if err := r.cfg.Client.List(ctx, &all, client.UnsafeDisableDeepCopy); err != nil {
+		return nil, err
+	}
+	var own, shared []types.NamespacedName
+	for i := range all.Items {
+		switch s := &all.Items[i]; {
+		case desired.BrokerOf(s.Namespace, s.Spec.BrokerRef).Namespace != b.Namespace:
+		case s.Namespace == b.Namespace:
+			own = append(own, client.ObjectKeyFromObject(s))
+		case s.Status.StreamID != "":
+			shared = append(shared, client.ObjectKeyFromObject(s))
+		}
+	}
+	if len(own) == 0 {
+		return nil, nil
+	}
+	return append(own, shared...), nil
+}
+
+// upstreamDenied reports whether there are streamsToCheck and the pool's ServiceAccount may use none of them. It returns
+// false if there are more than maxAccessStreams.
 func (r *Reconciler) upstreamDenied(ctx context.Context, b *v1alpha1.FelixBroker) (bool, error) {
-	var streams v1alpha1.FelixStreamList
-	if err := r.cfg.Client.List(ctx, &streams, client.InNamespace(b.Namespace)); err != nil || len(streams.Items) > maxAccessStreams {
+	streams, err := r.streamsToCheck(ctx, b)
+	if err != nil || len(streams) > maxAccessStreams {
 		return false, err
 	}
-	for i := range streams.Items {
+	for _, stream := range streams {
 		for _, verb := range []string{"subscribe", "publish", "read"} {
 			review := &authorizationv1.LocalSubjectAccessReview{
-				ObjectMeta: metav1.ObjectMeta{Namespace: b.Namespace},
+				ObjectMeta: metav1.ObjectMeta{Namespace: stream.Namespace},
 				Spec: authorizationv1.SubjectAccessReviewSpec{
 					User:   "system:serviceaccount:" + b.Namespace + ":" + b.Name,
 					Groups: []string{"system:serviceaccounts", "system:serviceaccounts:" + b.Namespace, "system:authenticated"},
 					ResourceAttributes: &authorizationv1.ResourceAttributes{
-						Namespace: b.Namespace, Verb: verb, Group: v1alpha1.GroupVersion.Group, Resource: "felixstreams", Name: streams.Items[i].Name,
+						Namespace: stream.Namespace, Verb: verb, Group: v1alpha1.GroupVersion.Group, Resource: "felixstreams", Name: stream.Name,
 					},
 				},
 			}
@@ -77,5 +102,5 @@ func (r *Reconciler) upstreamDenied(ctx context.Context, b *v1alpha1.FelixBroker
 			}
 		}
 	}
-	return len(streams.Items) > 0, nil
+	return len(streams) > 0, nil
 }

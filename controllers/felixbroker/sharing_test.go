@@ -1,9 +1,11 @@
 package felixbroker
 
 import (
+	"context"
 	"strings"
 	"testing"
 
+	authorizationv1 "k8s.io/api/authorization/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
@@ -50,6 +52,61 @@ func TestOtherNamespacesRecordsProtectTheBroker(t *testing.T) {
 			got, err := b.r.finalizeDeletion(t.Context(), b.broker())
 			if err != nil || !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 				t.Errorf("delete the FelixBroker: got %q and %v, want a blocker with %q", got, err, c.want)
+			}
+		})
+	}
+}
+
+func TestOtherNamespacesRecordsAreCheckedAgainstTheCurrentSpec(t *testing.T) {
+	f := newFixture(t, interceptor.Funcs{}, newBroker(func(b *v1alpha1.FelixBroker) {
+		b.Spec.DeletionPolicy, b.Spec.Storage.WhenDeleted = v1alpha1.BrokerDelete, v1alpha1.ClaimDelete
+	}), storedStream("team", "ns"))
+	f.ready()
+	testkit.Must(t, f.api.Delete(t.Context(), f.broker()))
+	cached := f.broker()
+	cached.Spec.Storage.WhenDeleted = v1alpha1.ClaimRetain
+	if got, err := f.r.finalizeDeletion(t.Context(), cached); err != nil || !strings.Contains(got, "team/orders") {
+		t.Errorf("delete an outdated FelixBroker: got %q and %v, want a blocker with team/orders", got, err)
+	}
+}
+
+// storedStream returns a FelixStream that has its stream on the FelixBroker fx of brokerNamespace.
+func storedStream(namespace, brokerNamespace string) *v1alpha1.FelixStream {
+	return &v1alpha1.FelixStream{
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "orders"},
+		Spec:       v1alpha1.FelixStreamSpec{BrokerRef: v1alpha1.BrokerReference{Namespace: brokerNamespace, Name: "fx"}},
+		Status:     v1alpha1.FelixStreamStatus{StreamID: "id"},
+	}
+}
+
+func TestRelayAccessCheckIncludesSharedStreams(t *testing.T) {
+	own, teams := storedStream("ns", ""), storedStream("team", "ns")
+	for name, c := range map[string]struct {
+		streams []client.Object
+		allowed string // the namespace that grants access
+		want    bool
+	}{
+		"only a team grants access":   {[]client.Object{own, teams}, "team", false},
+		"no namespace grants access":  {[]client.Object{own, teams}, "", true},
+		"no team uses the pool yet":   {[]client.Object{teams}, "", false},
+		"a stream on foreign brokers": {[]client.Object{storedStream("ns", "other")}, "", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			objects := []client.Object{newBroker()}
+			for _, s := range c.streams {
+				objects = append(objects, s.DeepCopyObject().(client.Object))
+			}
+			f := newFixture(t, interceptor.Funcs{Create: func(ctx context.Context, api client.WithWatch, o client.Object, opts ...client.CreateOption) error {
+				review, ok := o.(*authorizationv1.LocalSubjectAccessReview)
+				if !ok {
+					return api.Create(ctx, o, opts...)
+				}
+				review.Status.Allowed = review.Namespace == c.allowed && review.Spec.ResourceAttributes.Namespace == c.allowed
+				return nil
+			}}, objects...)
+			pool := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "edge"}}
+			if got, err := f.r.upstreamDenied(t.Context(), pool); err != nil || got != c.want {
+				t.Errorf("check whether the pool is denied: got %t and %v, want %t", got, err, c.want)
 			}
 		})
 	}

@@ -10,9 +10,6 @@ import (
 
 // decideAdoption returns the decision for an existing stream that this FelixStream does not own.
 func decideAdoption(s *snapshot, d decision) decision {
-	if d.blockingProblem = ownedByOtherNamespace(s); d.blockingProblem != nil {
-		return d
-	}
 	self, owner, name := ownerOf(s.stream), s.actual.Spec.Owner, wireName(s.stream)
 	// If the recorded owner has this FelixStream's namespace and name, this FelixStream is the recreated owner, because
 	// two objects with one name cannot coexist.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -22,18 +23,28 @@ import (
 
 // withConnections updates the connection ConfigMaps, and reports a failure in d. The stream is usable without them.
 func (r *Reconciler) withConnections(ctx context.Context, s *snapshot, d decision) decision {
-	if !isShared(s.stream) || s.broker == nil || s.broker.IsRelay() {
+	if !needsConnections(s) {
 		return d
 	}
-	err := r.publishConnections(ctx, s.stream.Namespace, s.broker)
+	err := r.publishConnections(ctx, s.stream.Namespace, brokerKey(s.stream))
 	if err != nil && d.settingsProblem == nil {
-		d.settingsProblem, d.retry = newProblem(v1alpha1.ReasonFailed, "%s", err), true
+		d.settingsProblem = newProblem(v1alpha1.ReasonFailed, "%s", err)
+		d.retry = d.retry || isRecent(s) // a lasting failure, such as a full quota, affects every stream of the namespace
 	}
 	return d
 }
 
+// needsConnections reports whether the namespace may have clients of another namespace's brokers. A withdrawn grant does not
+// stop the clients of an existing stream, so they still need the current CA.
+func needsConnections(s *snapshot) bool {
+	if awaitsGrant(s) {
+		return s.stream.Status.StreamID != ""
+	}
+	return isShared(s.stream) && s.broker != nil && !s.broker.IsRelay()
+}
+
 // publishConnections gives a namespace the connection ConfigMaps of b and of its relay pools, and deletes those of former pools.
-func (r *Reconciler) publishConnections(ctx context.Context, namespace string, b *v1alpha1.FelixBroker) error {
+func (r *Reconciler) publishConnections(ctx context.Context, namespace string, b types.NamespacedName) error {
 	var neighbours v1alpha1.FelixBrokerList
 	if err := r.cfg.Client.List(ctx, &neighbours, client.InNamespace(b.Namespace)); err != nil {
 		return fmt.Errorf("list the relay pools of FelixBroker %s: %w", b.Name, err)
@@ -42,31 +53,47 @@ func (r *Reconciler) publishConnections(ctx context.Context, namespace string, b
 	if err != nil {
 		return err
 	}
-	unused := existing[client.ObjectKeyFromObject(b)]
+	unused := existing[b]
 	var errs []error
 	for i := range neighbours.Items {
 		entry := &neighbours.Items[i]
-		if entry.Name != b.Name && !isRelayOf(entry, b) {
+		if storingBroker(entry, neighbours.Items) != b.Name {
 			continue
 		}
 		name := desired.ConnectionName(client.ObjectKeyFromObject(entry))
-		errs = append(errs, r.publishConnection(ctx, namespace, entry, unused[name]))
+		errs = append(errs, r.publishConnection(ctx, namespace, b.Name, entry, unused[name]))
 		delete(unused, name)
 	}
 	return errors.Join(append(errs, r.deleteConnections(ctx, unused))...)
 }
 
-func isRelayOf(pool, b *v1alpha1.FelixBroker) bool {
-	return pool.IsRelay() && pool.Spec.Upstream.BrokerRef != nil && pool.Spec.Upstream.BrokerRef.Name == b.Name
+// storingBroker returns the name of the FelixBroker that stores the records which b serves. It follows a chain of relay
+// pools, and returns "" if that ends at an address or is a loop.
+func storingBroker(b *v1alpha1.FelixBroker, neighbours []v1alpha1.FelixBroker) string {
+	for range neighbours {
+		if !b.IsRelay() {
+			return b.Name
+		}
+		upstream := b.Spec.Upstream.BrokerRef
+		if upstream == nil {
+			return ""
+		}
+		i := slices.IndexFunc(neighbours, func(n v1alpha1.FelixBroker) bool { return n.Name == upstream.Name })
+		if i < 0 {
+			return upstream.Name
+		}
+		b = &neighbours[i]
+	}
+	return ""
 }
 
 // publishConnection creates or updates one ConfigMap. have is nil if the cache has none.
-func (r *Reconciler) publishConnection(ctx context.Context, namespace string, b *v1alpha1.FelixBroker, have *corev1.ConfigMap) error {
+func (r *Reconciler) publishConnection(ctx context.Context, namespace, storing string, b *v1alpha1.FelixBroker, have *corev1.ConfigMap) error {
 	ca := &corev1.ConfigMap{}
 	if err := r.cfg.Client.Get(ctx, types.NamespacedName{Namespace: b.Namespace, Name: desired.CAName(b)}, ca); err != nil {
 		return client.IgnoreNotFound(err) // the brokers have no certificate yet either
 	}
-	want := desired.Connection(b, ca, namespace)
+	want := desired.Connection(b, ca, namespace, storing)
 	var err error
 	switch {
 	case have == nil:
@@ -156,6 +183,8 @@ func (r *Reconciler) pruneConnections(ctx context.Context, namespace string) err
 	return nil
 }
 
+const referencesPerPage = 10
+
 // isReferenced reports whether a FelixStream or FelixCache in a namespace references a FelixBroker.
 func (r *Reconciler) isReferenced(ctx context.Context, namespace string, broker types.NamespacedName) (bool, error) {
 	own := r.kind.newList()
@@ -163,18 +192,27 @@ func (r *Reconciler) isReferenced(ctx context.Context, namespace string, broker 
 	if err != nil || meta.LenList(own) > 0 {
 		return true, err
 	}
-	// The other kind's informer may not be running, because an upgrade can leave out the FelixCache CRD.
-	var other client.ObjectList = &v1alpha1.FelixCacheList{}
-	if _, isCache := r.kind.(cacheKind); isCache {
-		other = &v1alpha1.FelixStreamList{}
+	// The other kind's informer may not be running, because an upgrade can leave out the FelixCache CRD. This runs for each
+	// object of a bulk deletion, so it stops at the first page with a reference.
+	for next := ""; ; {
+		var other client.ObjectList = &v1alpha1.FelixCacheList{}
+		if _, isCache := r.kind.(cacheKind); isCache {
+			other = &v1alpha1.FelixStreamList{}
+		}
+		err := r.cfg.Live.List(ctx, other, client.InNamespace(namespace), client.Limit(referencesPerPage), client.Continue(next))
+		if meta.IsNoMatchError(err) {
+			return false, nil
+		}
+		if err != nil {
+			return true, client.IgnoreNotFound(err)
+		}
+		referenced := false
+		err = meta.EachListItem(other, func(o runtime.Object) error {
+			referenced = referenced || brokerKey(viewOf(o)) == broker
+			return nil
+		})
+		if next = other.GetContinue(); referenced || err != nil || next == "" {
+			return referenced, err
+		}
 	}
-	if err := r.cfg.Live.List(ctx, other, client.InNamespace(namespace)); err != nil && !meta.IsNoMatchError(err) {
-		return true, client.IgnoreNotFound(err)
-	}
-	referenced := false
-	err = meta.EachListItem(other, func(o runtime.Object) error {
-		referenced = referenced || brokerKey(viewOf(o)) == broker
-		return nil
-	})
-	return referenced, err
 }

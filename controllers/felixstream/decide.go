@@ -73,7 +73,7 @@ func decide(s *snapshot) decision {
 	}
 	if d.blockingProblem = precheck(s); d.blockingProblem != nil {
 		// A grant is often applied together with the FelixStream.
-		d.retry = awaitsGrant(s) && s.now.Sub(s.stream.CreationTimestamp.Time) < fastRetryPeriod
+		d.retry = awaitsGrant(s) && isRecent(s)
 		return d
 	}
 	if d.blockingProblem = awaitedRestore(s); d.blockingProblem != nil {
@@ -95,6 +95,9 @@ func decide(s *snapshot) decision {
 	switch {
 	case s.actual == nil:
 		return decideCreate(s, d)
+	case ownedByOtherNamespace(s) != nil:
+		d.blockingProblem = ownedByOtherNamespace(s)
+		return d
 	case isCopy(s.actual):
 		return withDSNProblem(s, decideStandby(s, d))
 	case s.actual.Spec.Owner != ownerOf(s.stream):
@@ -103,6 +106,9 @@ func decide(s *snapshot) decision {
 		return withDSNProblem(s, decideUpdate(s, d))
 	}
 }
+
+// isRecent reports whether the FelixStream is so recent that a user may be waiting for it.
+func isRecent(s *snapshot) bool { return s.now.Sub(s.stream.CreationTimestamp.Time) < fastRetryPeriod }
 
 // precheck returns a problem in the Kubernetes objects that makes calling the brokers pointless, or nil.
 func precheck(s *snapshot) *status.StreamProblem {

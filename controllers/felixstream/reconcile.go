@@ -122,7 +122,7 @@ func (r *Reconciler) requeueDelay(s *snapshot, d decision) time.Duration {
 		return r.retryDelay(s)
 	case s.actual != nil && isCopy(s.actual): // a resync replaces it with a stream that has no owner
 		return r.cfg.RetryInterval
-	case precheck(s) != nil && !awaitsGrant(s):
+	case precheck(s) != nil && !awaitsGrant(s) && !needsConnections(s):
 		return 0 // do not poll, because a fix creates or changes an object, which triggers a reconcile
 	default:
 		h := fnv.New32a()

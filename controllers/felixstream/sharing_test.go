@@ -3,6 +3,7 @@ package felixstream
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -224,5 +225,89 @@ func TestConnectionDoesNotReplaceATeamsConfigMap(t *testing.T) {
 	e.create(s)
 	e.want(s, v1alpha1.ConditionConfigApplied, v1alpha1.ReasonFailed, "another ConfigMap has that name")
 	e.wantConnections("a", "metrics.team: the team's own")
+	if got := e.settle(s); got <= e.r.cfg.RetryInterval {
+		t.Errorf("reconcile during a lasting failure: got the delay %v, want the poll interval", got)
+	}
 	e.wantStored(admin.Name{Tenant: "a", Namespace: "default", Stream: "orders"}.String() + " of a")
+}
+
+func TestConnectionsFollowTheCAWhileTheStreamIsBlocked(t *testing.T) {
+	for reason, block := range map[string]func(*sharingEnv){
+		v1alpha1.ReasonNotGranted: func(e *sharingEnv) { e.granted = nil },
+		v1alpha1.ReasonHibernated: func(e *sharingEnv) {
+			e.editBroker(func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StateHibernated })
+		},
+	} {
+		e, s := newSharingEnv(t, "a"), sharedStream("a")
+		e.create(s)
+		e.settle(s)
+		block(e)
+		e.want(s, v1alpha1.ConditionReady, reason, "")
+		testkit.Must(t, e.client.Update(t.Context(), caConfigMap("team", "metrics-ca", "second CA")))
+		if e.settle(s) == 0 {
+			t.Errorf("reconcile with %s: got no delay, want polling", reason)
+		}
+		e.wantConnections("a", "metrics.team: second CA")
+	}
+}
+
+func TestChainedRelaysHaveConnections(t *testing.T) {
+	e, s := newSharingEnv(t, "a"), sharedStream("a")
+	for name, upstream := range map[string]string{"edge": "metrics", "far": "edge", "loop": "loop", "stray": "other"} {
+		e.create(newBroker(func(b *v1alpha1.FelixBroker) {
+			b.Name, b.Spec.Storage = name, nil
+			b.Spec.Upstream = &v1alpha1.Upstream{BrokerRef: &v1alpha1.BrokerReference{Name: upstream}}
+		}))
+		e.create(caConfigMap("team", name+"-ca", "CA"))
+	}
+	e.create(s)
+	e.settle(s)
+	e.wantConnections("a", "edge.team: CA", "far.team: CA", "metrics.team: first CA")
+	e.remove(s)
+	e.settle(s)
+	e.wantConnections("a")
+}
+
+func TestSharedStreamDoesNotReportAnotherNamespacesStandby(t *testing.T) {
+	s := &snapshot{stream: sharedStream("a"), broker: newBroker()}
+	s.actual = clusterStream(s.stream)
+	s.actual.Mirror, s.actual.Spec.Owner = admin.Mirror{Standby: true, Peer: "east"}, ownerOf(newStream())
+	if got := observation(s, decide(s)); got.Actual != nil || got.Stopped == nil || got.Stopped.Reason != v1alpha1.ReasonAlreadyExists {
+		t.Errorf("observe another namespace's standby: got %+v, want AlreadyExists and no stream", got)
+	}
+}
+
+// pagingReader lists FelixCaches in pages, which the fake client does not.
+type pagingReader struct {
+	client.Reader
+
+	caches []v1alpha1.FelixCache
+	read   int
+}
+
+func (p *pagingReader) List(_ context.Context, list client.ObjectList, opts ...client.ListOption) error {
+	o := new(client.ListOptions).ApplyOptions(opts)
+	from, _ := strconv.Atoi(o.Continue)
+	page, _ := list.(*v1alpha1.FelixCacheList)
+	page.Items = p.caches[from:]
+	if limit := int(o.Limit); limit > 0 && limit < len(page.Items) {
+		page.Items, page.Continue = page.Items[:limit], strconv.Itoa(from+limit)
+	}
+	p.read += len(page.Items)
+	return nil
+}
+
+func TestDeletionReadsCachesOnlyUntilAReference(t *testing.T) {
+	const count = 500
+	for _, c := range []struct{ referencing, maxRead int }{{0, referencesPerPage}, {count - 1, count}, {-1, count}} {
+		e, live := newSharingEnv(t), &pagingReader{caches: make([]v1alpha1.FelixCache, count)}
+		if c.referencing >= 0 {
+			live.caches[c.referencing].Spec.BrokerRef = sharedStream("a").Spec.BrokerRef
+		}
+		e.r.cfg.Live = live
+		got, err := e.r.isReferenced(t.Context(), "a", metrics)
+		if err != nil || got != (c.referencing >= 0) || live.read > c.maxRead {
+			t.Errorf("find the reference in cache %d: got %t and %v after %d objects, want at most %d", c.referencing, got, err, live.read, c.maxRead)
+		}
+	}
 }

@@ -140,7 +140,7 @@ func TestSharedStreamUsesOnlyItsOwnNamespace(t *testing.T) {
 	}
 
 	platform := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: "platform", Name: "felix"}}
-	connection := desired.Connection(platform, &corev1.ConfigMap{}, s.Namespace)
+	connection := desired.Connection(platform, &corev1.ConfigMap{}, s.Namespace, platform.Name)
 	connection.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"}
 	testkit.Must(t, w.Put(connection))
 	w.Deny("get felixbrokers", "create pods/portforward")
