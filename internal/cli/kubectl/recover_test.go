@@ -1,15 +1,19 @@
 package kubectl
 
 import (
+	"encoding/json"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/kubectl/kube/kubetest"
 )
 
 // loseBrokers marks brokers as down. Those in away keep their volumes, and those in gone lose them.
@@ -158,6 +162,63 @@ func TestRecreateWithOnlyCaches(t *testing.T) {
 		}
 		if got := w.broker().Spec.DeletionPolicy; got != v1alpha1.BrokerDelete {
 			t.Errorf("deletionPolicy is %q", got)
+		}
+	}
+}
+
+// The operator neither deletes a FelixBroker that other namespaces use, nor their volumes. A user who administers only the
+// brokers' namespace cannot list those namespaces' objects.
+func TestRecreateWithSharedStreams(t *testing.T) {
+	const phrase = "lose all records of 0 streams of shop/felix"
+	for _, c := range []struct {
+		listable     bool
+		phrase, loss string
+	}{
+		{true, phrase + " and 1 of other namespaces", "all contents of stream events of namespace team-a"},
+		{false, phrase, "all streams and caches of other namespaces"},
+	} {
+		w := newTestEnv(t)
+		for _, name := range []string{"orders", "images"} {
+			s := stream(name)
+			s.Spec.BrokerRef.Name = "other"
+			w.put(s)
+		}
+		shared := stream("events")
+		shared.Namespace, shared.Spec.BrokerRef.Namespace, shared.Status.StreamID = "team-a", "shop", "id"
+		w.loseBrokers(false, []int32{1, 2}, nil)
+		b := w.broker()
+		b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete
+		w.put(b)
+		var deleted atomic.Pointer[v1alpha1.FelixBroker]
+		w.Intercept = func(out http.ResponseWriter, r *http.Request, permission, _ string) bool {
+			if permission == "delete felixbrokers" {
+				deleted.Store(w.broker())
+			}
+			switch {
+			case permission != "list felixstreams" || strings.Contains(r.URL.Path, "/namespaces/"):
+				return false
+			case c.listable:
+				out.Header().Set("Content-Type", "application/json")
+				list := v1alpha1.FelixStreamList{Items: []v1alpha1.FelixStream{*shared}}
+				list.APIVersion, list.Kind = shared.APIVersion, "FelixStreamList"
+				if err := json.NewEncoder(out).Encode(list); err != nil {
+					t.Errorf("write the list: %v", err)
+				}
+			default:
+				kubetest.Fail(out, http.StatusForbidden, "Forbidden", "felixstreams is forbidden")
+			}
+			return true
+		}
+		r := w.run("recover", "felix", "--recreate", "--confirm", c.phrase, "--save", w.file("saved.yaml"))
+		if r.status != 0 || !strings.Contains(r.stderr, c.loss) {
+			t.Errorf("recreate: got %+v, want success and the loss %q", r, c.loss)
+			continue
+		}
+		if spec := deleted.Load().Spec; spec.DeletionPolicy != v1alpha1.BrokerDelete || spec.Storage.WhenDeleted != v1alpha1.ClaimRetain {
+			t.Errorf("delete the FelixBroker: got deletionPolicy %q and whenDeleted %q, want Delete and Retain", spec.DeletionPolicy, spec.Storage.WhenDeleted)
+		}
+		if got := w.broker().Spec.Storage.WhenDeleted; got != v1alpha1.ClaimDelete || !slices.Contains(w.Changed(), "delete persistentvolumeclaims/data-felix-0") {
+			t.Errorf("recreate: got whenDeleted %q after %q, want the original policy and deleted PVCs", got, w.Changed())
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/controllers/desired"
@@ -30,15 +32,20 @@ func (a *app) unmanaged(ctx context.Context, api *kube.API, brokerName string, s
 			all = append(all, stored...)
 		}
 	}
-	type key struct{ broker, kind, name string }
+	type key struct {
+		broker     types.NamespacedName
+		kind, name string
+	}
 	managed := make(map[key]bool)
 	for i := range streams {
-		managed[key{streams[i].Spec.BrokerRef.Name, "stream", streams[i].WireName().String()}] = true
+		managed[key{desired.BrokerOf(api.Namespace, streams[i].Spec.BrokerRef), "stream", streams[i].WireName().String()}] = true
 	}
 	for i := range caches {
-		managed[key{caches[i].Spec.BrokerRef.Name, "cache", caches[i].WireName().String()}] = true
+		managed[key{desired.BrokerOf(api.Namespace, caches[i].Spec.BrokerRef), "cache", caches[i].WireName().String()}] = true
 	}
-	return slices.DeleteFunc(all, func(e show.UnmanagedEntry) bool { return managed[key{e.Broker, e.Kind, e.Name}] })
+	return slices.DeleteFunc(all, func(e show.UnmanagedEntry) bool {
+		return managed[key{types.NamespacedName{Namespace: api.Namespace, Name: e.Broker}, e.Kind, e.Name}]
+	})
 }
 
 func namedOrAllBrokers(ctx context.Context, api *kube.API, name string) ([]v1alpha1.FelixBroker, error) {

@@ -13,6 +13,9 @@ func TestStreamsShowsOtherNamespacesData(t *testing.T) {
 		Spec:   admin.StreamSpec{Name: admin.Name{Tenant: "team-b", Namespace: "default", Stream: "orders"}, Durability: "Quorum"},
 		Shards: []admin.Shard{{LogBytes: 1 << 20}, {LogBytes: 2 << 20}},
 	}}, nil)
+	elsewhere := stream("moved") // it names a stream of another namespace's FelixBroker felix
+	elsewhere.Spec.BrokerRef.Namespace, elsewhere.Spec.Tenant, elsewhere.Spec.StreamName = "platform", "team-b", "orders"
+	w.put(elsewhere)
 	for command, want := range map[string]string{
 		"streams":               "team-b/default/orders stream Quorum 2 3 MiB felix",
 		"streams felix -o json": `"unmanaged": [ { "name": "team-b/default/orders"`,

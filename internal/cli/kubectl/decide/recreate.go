@@ -46,10 +46,11 @@ func PlanRecreate(s *Snapshot) (Recreate, error) {
 	case len(s.Shared) > 0 && len(Terminating(s.Claims)) > 0:
 		return Recreate{}, refuse("ask their teams to delete those objects first", "the operator does not discard deleted PVCs that other namespaces use: %s", strings.Join(s.Shared, ", "))
 	}
-	inUse := len(s.Streams) > 0 || len(s.Caches) > 0 || s.CachesUnknown || len(s.Shared) > 0
+	mayBeShared := len(s.Shared) > 0 || s.SharedUnknown
+	inUse := len(s.Streams) > 0 || len(s.Caches) > 0 || s.CachesUnknown || mayBeShared
 	r := Recreate{Object: freshManifest(b), Unprotect: inUse && b.Spec.DeletionPolicy != v1alpha1.BrokerDelete}
 	r.Discard = len(Terminating(s.Claims)) > 0
-	r.RetainClaims = len(s.Shared) > 0 && b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete
+	r.RetainClaims = mayBeShared && !r.Discard && b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete
 	var pods []string
 	for _, p := range d.Brokers {
 		pods = append(pods, p.Pod)
@@ -65,6 +66,9 @@ func PlanRecreate(s *Snapshot) (Recreate, error) {
 		r.Losses = append(r.Losses, "the backups in "+backup.Destination.URL+", as those of the new cluster replace them; to keep them, change spec.backup first")
 	}
 	r.Phrase = fmt.Sprintf("lose all records of %d streams of %s/%s", len(s.Streams), b.Namespace, b.Name)
+	if len(s.Shared) > 0 {
+		r.Phrase += fmt.Sprintf(" and %d of other namespaces", len(s.Shared))
+	}
 	return r, nil
 }
 
