@@ -98,6 +98,20 @@ func TestValuesAreDocumented(t *testing.T) {
 	}
 }
 
+func TestSchemaAllowsAnotherNamespacesBroker(t *testing.T) {
+	var schema map[string]any
+	readYAML(t, chartDir+"/values.schema.json", &schema)
+	for _, kind := range []string{"streams", "caches"} {
+		node := schema
+		for _, key := range strings.Fields("properties " + kind + " additionalProperties properties spec properties brokerRef properties namespace") {
+			node, _ = node[key].(map[string]any)
+		}
+		if node == nil {
+			t.Errorf("look up %s.*.spec.brokerRef.namespace in the schema: got nothing, want a property", kind)
+		}
+	}
+}
+
 // The schema lists every value and allows no others, so that a misspelt name is rejected.
 func TestSchemaKnowsValues(t *testing.T) {
 	var values map[string]any
