@@ -43,13 +43,12 @@ await $! test -e data/dev/context.yaml
 "$felix" stream create vehicles --context data/dev/context.yaml --durability Durable --compaction
 echo "To use the CLI in another terminal: export FELIX_CONTEXT=$work/data/dev/context.yaml"
 
-export FELIX_KEY_FILE=$work/data/dev/key.pem
+export SIGNING_KEY_FILE=$work/data/dev/key.pem
 export FELIX_ADMIN_URL=http://127.0.0.1:$admin_port
 export FELIX_HTTP_URL=http://127.0.0.1:$api_port
 node "$here/server/simulator.ts" &
 if [ "$backend" = python ]; then
-	# To the Python client, as to the felix command, FELIX_KEY_FILE is the key of a TLS client certificate.
-	env -u FELIX_KEY_FILE SIGNING_KEY_FILE="$FELIX_KEY_FILE" FELIX_CONTEXT="$work/data/dev/context.yaml" \
+	FELIX_CONTEXT="$work/data/dev/context.yaml" \
 		FELIX_TENANT=dev FELIX_ADMIN="$FELIX_ADMIN_URL" PYTHONPATH="$here/../../client/python/src" \
 		"$venv/bin/uvicorn" --app-dir "$here/python" backend:app --port "$BACKEND_PORT" --log-level warning \
 		--timeout-graceful-shutdown 1 &

@@ -12,7 +12,7 @@ export function setting(name: string): string {
 }
 
 export const issuer = new TokenIssuer({
-  key: readFileSync(setting("FELIX_KEY_FILE")),
+  key: readFileSync(setting("SIGNING_KEY_FILE")),
   tenant: "dev",
   admin: setting("FELIX_ADMIN_URL"),
   lifetimeSeconds: TOKEN_SECONDS,
