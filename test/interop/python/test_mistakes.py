@@ -35,6 +35,7 @@ URL = "http://127.0.0.1"
         (lambda s: s.subscribe(start="earliest", last=1), "mutually exclusive"),
         (lambda s: s.subscribe(since=datetime(2027, 1, 1)), "with a time zone"),
         (lambda s: s.subscribe(after=5), "after must be"),
+        (lambda s: s.subscribe(after=""), "after is empty"),
         (lambda s: s.subscribe(after="nonsense"), "nonsense"),
         (lambda s: s.subscribe(interval=1), "requires latest_per_key"),
         (lambda s: s.table(buffer_bytes=0), "buffer_bytes must be at least 1"),
@@ -120,12 +121,19 @@ def test_wrong_tokens(broker):
         ({"token": f"Bearer {broker.short_token(100)}"}, "Bearer"),
         ({"token": broker.short_token(-10)}, "expired"),
         ({"token": broker.short_token(100), "tenant": "shop"}, "tenant"),
-        ({"token": sign(claims)}, "signing key"),
+        ({"token": sign(claims)}, "signed with|signing key"),
         ({"token": lambda: 1 / 0}, "cannot get a token: ZeroDivisionError"),
         ({"token": lambda: None}, "signed out"),
     ]:
         with pytest.raises(felix.AuthenticationError, match=message), felix.Client(**options):
             pass
+
+
+def test_a_rejection_names_its_cause_once(broker):
+    for token, cause in [("nonsense", "not a JWT"), (f"Bearer {broker.short_token(100)}", "Bearer")]:
+        with pytest.raises(felix.AuthenticationError) as failure, felix.Client(token=token):
+            pass
+        assert str(failure.value).count(cause) == 1
 
 
 def test_a_missing_stream(broker):

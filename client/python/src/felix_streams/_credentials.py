@@ -61,17 +61,19 @@ async def fetch_token(source: str | TokenFunction) -> str | None:
 
 
 def explain_rejection(error: FelixError, token: str, tenant: str) -> FelixError:
-    """Adds what the token itself shows. The broker does not tell a stranger why it rejects a token."""
+    """Adds what the token itself shows. Unless it adds a hint, the broker reports only "auth failed"."""
     if error.code != "unauthenticated" or error.reason == "revoked":
         return error
     claims = claims_of(token)
     expiry = _expiry(token)
-    if token.lower().startswith("bearer "):
+    if expiry is not None and expiry < time.time():
+        cause = "the token has expired; pass a function or token_file, so that the client can renew it"
+    elif str(error).startswith("auth failed: "):
+        return error
+    elif token.lower().startswith("bearer "):
         cause = "remove the prefix Bearer from the token"
     elif not claims:
         cause = "the token is not a JWT; create one with 'felix token mint'"
-    elif expiry is not None and expiry < time.time():
-        cause = "the token has expired; pass a function or token_file, so that the client can renew it"
     elif claims.get("tid", tenant) != tenant:
         cause = f"the token is for the tenant {claims['tid']!r}, not {tenant!r}"
     else:

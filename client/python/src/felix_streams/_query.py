@@ -62,13 +62,16 @@ def subscription_query(stream: str, options: SubscribeOptions, latest_per_key: b
     after = options.get("after")
     if after is not None and not isinstance(after, str):
         raise TypeError("after must be a subscription's position or None")
+    if after == "":
+        # Treating a truncated checkpoint as none would skip or repeat records without notice.
+        raise ValueError("after is empty; pass a subscription's position, or None if there is no checkpoint")
     if "interval" in options and not latest_per_key:
         raise ValueError("interval requires latest_per_key")
     parameters = _filter(options, latest_per_key) + _start(options)
     if "shard" in options:
         parameters.append(f"shard={check_integer('shard', options['shard'], 0)}")
     buffer_bytes = _buffer_bytes(options, _LATEST_BUFFER_BYTES if latest_per_key else _BUFFER_BYTES)
-    return Query(_path(stream, parameters), buffer_bytes, after or None, latest_per_key)
+    return Query(_path(stream, parameters), buffer_bytes, after, latest_per_key)
 
 
 def table_query(stream: str, options: TableOptions) -> Query:
