@@ -54,14 +54,26 @@ func (l *lookup) isFresh(now time.Time, age time.Duration) bool {
 	return !l.finished() || now.Sub(l.finishedAt) < age
 }
 
+// canAnswer reports whether a request that accepts a description of that age can use the lookup.
+func (l *lookup) canAnswer(now time.Time, age time.Duration, via []string) bool {
+	// If relays form a loop, the lookup in flight could be waiting for this request. A request from another relay
+	// therefore starts a separate lookup.
+	if !l.finished() {
+		return len(via) == 0
+	}
+	// Clients do not retry not_found, and this one may just have created the stream.
+	if e, ok := errors.AsType[*stream.Error](l.err); ok && e.Code == wire.CodeNotFound && age <= descriptionTTL {
+		return false
+	}
+	return l.isFresh(now, age)
+}
+
 // describeCached returns upstream's description of a stream, from the cache if it is younger than age. It does not open
 // the stream, because the caller may not be authorized yet. An error is a *stream.Error.
 func (r *Relay) describeCached(ctx context.Context, name stream.Name, age time.Duration, via []string) (client.Description, error) {
 	r.mu.Lock()
 	l := r.lookups[name]
-	// If relays form a loop, the lookup in flight could be waiting for this request. A request from another relay
-	// therefore starts a separate lookup.
-	if l == nil || !l.isFresh(time.Now(), age) || len(via) > 0 && !l.finished() {
+	if l == nil || !l.canAnswer(time.Now(), age, via) {
 		if err := r.admitLookup(name.Tenant); err != nil {
 			r.mu.Unlock()
 			return client.Description{}, err

@@ -295,3 +295,16 @@ func TestRelayBoundsItsRings(t *testing.T) {
 		}
 	})
 }
+
+func TestRelayFindsAStreamThatWasJustMissing(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, c, core := brokertest.StartCore(t)
+		relay := c.AddRelay("relay", []*simcluster.Node{core}).Start().Client()
+		if _, err := relay.Subscribe(ctx, brokertest.StreamOf("new"), client.SubscribeConfig{}); !errors.Is(err, client.ErrNotFound) {
+			t.Fatalf("subscribe before the creation: got %v, want not found", err)
+		}
+		brokertest.CreateStream(t, core, admin.StreamSpec{Name: brokertest.Named("new"), Durability: "Durable", Shards: 1})
+		brokertest.PublishNumbers(t, relay, "new", 0, 1)
+	})
+}
