@@ -104,7 +104,7 @@ func Setup(mgr ctrl.Manager, cfg Config) error {
 	}
 	streams := felixstream.Config{
 		Client: mgr.GetClient(), Secrets: secrets, Dialer: cfg.Dialer, Recorder: mgr.GetEventRecorder("felix-operator"),
-		Clock: cfg.Clock, PollInterval: cfg.StreamPollInterval, Workers: cfg.Workers, Live: mgr.GetAPIReader(), Namespaces: cfg.Namespaces,
+		Clock: cfg.Clock, PollInterval: cfg.StreamPollInterval, Workers: cfg.Workers, Live: mgr.GetAPIReader(), Namespaces: &cfg.Namespaces,
 	}
 	stream, err := felixstream.New(streams)
 	if err != nil {

@@ -26,8 +26,8 @@ type Config struct {
 	Secrets client.Reader
 	// Live reads from the API server. Defaults to Client.
 	Live client.Reader
-	// Namespaces lists the namespaces in Client's cache. Empty means all namespaces.
-	Namespaces []string
+	// Namespaces lists the namespaces in Client's cache. Nil or empty means all. It is a pointer, so that Config stays comparable.
+	Namespaces *[]string
 	// Dialer connects to brokers.
 	Dialer fleet.Dialer
 	// Recorder, if set, records Kubernetes events.
@@ -77,6 +77,7 @@ func (c Config) withDefaults() Config {
 	if c.Live == nil {
 		c.Live = c.Client
 	}
+	c.Namespaces = cmp.Or(c.Namespaces, new([]string))
 	c.PollInterval = cmp.Or(c.PollInterval, 30*time.Second)
 	c.RetryInterval = cmp.Or(c.RetryInterval, 5*time.Second)
 	c.NumbersInterval = cmp.Or(c.NumbersInterval, 5*time.Minute)

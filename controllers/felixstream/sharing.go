@@ -39,7 +39,7 @@ func (r *Reconciler) readSharing(ctx context.Context, s *v1alpha1.FelixStream) (
 	if !isShared(s) {
 		return nil, nil
 	}
-	if problem := checkSharedSpec(s, r.cfg.Namespaces); problem != nil {
+	if problem := checkSharedSpec(s, *r.cfg.Namespaces); problem != nil {
 		return problem, nil
 	}
 	if s.DeletionTimestamp != nil && s.Status.StreamID != "" { // a deletion removes only the stream that this object owns

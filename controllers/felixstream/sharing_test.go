@@ -174,7 +174,7 @@ func TestSharedStreamCannotReachAnotherNamespace(t *testing.T) {
 				e.create(s)
 				e.settle(s)
 			}
-			e.r.cfg.Namespaces = c.watched
+			e.r.cfg.Namespaces = &c.watched
 			s := sharedStream("a", func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt })
 			if c.edit != nil {
 				c.edit(s)
