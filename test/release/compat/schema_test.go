@@ -89,13 +89,13 @@ func subset(part, whole any) bool {
 }
 
 // guardedRule matches a CEL rule that holds whenever one field is unset.
-var guardedRule = regexp.MustCompile(`^!has\(self\.([\w.]+)\) \|\|`)
+var guardedRule = regexp.MustCompile(`^!has\(self\.([\w.]+)\)( \|\||$)`)
 
 // isNewField reports whether a released schema lacks the field at a dotted path. The fields that contain it must have
 // defaults, because has() fails if one of them is missing.
 func isNewField(before object, path string) bool {
 	name, rest, nested := strings.Cut(path, ".")
-	field := as[object](before["properties"])[name]
+	field := as[object](before["properties"])[strings.Trim(name, "_")] // CEL writes a reserved word as __namespace__
 	if !nested {
 		return field == nil
 	}
@@ -160,6 +160,11 @@ func TestSchemaBreaks(t *testing.T) {
 		{
 			"guard inside an optional field", `{properties: {a: {}}}`,
 			`{properties: {a: {}}, x-kubernetes-validations: [{rule: "!has(self.a.b) || false"}]}`, 1,
+		},
+		{"new field forbidden", `{properties: {a: {}}}`, `{properties: {a: {}, b: {}}, x-kubernetes-validations: [{rule: "!has(self.b)"}]}`, 0},
+		{
+			"released field with a reserved name forbidden", `{properties: {namespace: {}}}`,
+			`{properties: {namespace: {}}, x-kubernetes-validations: [{rule: "!has(self.__namespace__)"}]}`, 1,
 		},
 		{"type changed", `{items: {type: string}}`, `{items: {type: integer}}`, 1},
 		{"type added", `{type: string}`, `{type: [string, integer], minimum: 0}`, 0},
