@@ -53,7 +53,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	cfg.Problems = b.listProblems
 	cfg.Console, cfg.Records = http.HandlerFunc(console.Serve), b.serveAdminRecords
 	if b.cfg.Relay == nil {
-		cfg.ConsumerGroups, cfg.Revocations = api, b.revocations
+		cfg.ConsumerGroups, cfg.Revocations, cfg.SignOuts = api, b.revocations, b.revocations
 		cfg.GroupManager = adminapi.Groups{Streams: api, Send: b.groupRequest}
 		cfg.Backups = adminapi.BudgetedBackups{Backups: adminapi.Backups{Streams: api}, StateMemory: b.env.StateMemory}
 	}

@@ -75,7 +75,8 @@ func newClusterTestServer(t *testing.T) (*testServer, *fakeCluster) {
 	}}
 	return newTestServer(t, func(c *Config) {
 		c.Cluster, c.Consistency, c.Backups, c.Upgrades = f, f, echoBackups{}, &fakeUpgrades{}
-		c.Placement, c.GroupManager, c.Revocations = f, fakeGroups{}, newFakeRevocations(t)
+		revocations := newFakeRevocations(t)
+		c.Placement, c.GroupManager, c.Revocations, c.SignOuts = f, fakeGroups{}, revocations, revocations
 		c.Problems = func() ProblemList { return ProblemList{Problems: f.status.Problems} }
 	}), f
 }

@@ -19,8 +19,6 @@ type revocationStore interface {
 	Revoke(ctx context.Context, by revocation.Author, req RevokeRequest) (RevocationResult, error)
 	Lift(ctx context.Context, by revocation.Author, req LiftRequest) (RevocationResult, error)
 	Merge(ctx context.Context, by revocation.Author, entries []Revocation) error
-	SignOut(ctx context.Context, req SignOutRequest) (SignOutResult, error)
-	MergeSignOuts(ctx context.Context, tenant string, entries []SignOut) error
 	// Rejects reports whether this broker's copy of the lists revokes a credential.
 	Rejects(tenant, subject string, issued time.Time) bool
 	// Incomplete reports whether that copy may lack entries because the broker is starting.

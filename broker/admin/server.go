@@ -40,6 +40,8 @@ type Config struct {
 	GroupManager GroupManager
 	// Revocations is nil on a relay. Only the broker implements it.
 	Revocations revocationStore
+	// SignOuts is like Revocations, which it requires.
+	SignOuts signOutStore
 	// HealthOnly serves only /healthz, /readyz and /metrics, for a port that probes reach without TLS.
 	HealthOnly bool
 	// Console serves the files under /ui/, without authentication. Optional.

@@ -13,6 +13,12 @@ import (
 	"felix.dev/felix/internal/rules/revocation"
 )
 
+// signOutStore adds sign-outs to the lists of a revocationStore, which is released and so cannot gain methods.
+type signOutStore interface {
+	SignOut(ctx context.Context, req SignOutRequest) (SignOutResult, error)
+	MergeSignOuts(ctx context.Context, tenant string, entries []SignOut) error
+}
+
 func (s *Server) signOutRoutes(mux router) {
 	mux.Handle(signOutsPath, s.byMethod(map[string]handler{
 		http.MethodGet:  s.authenticated(s.listSignOuts),
@@ -26,7 +32,13 @@ func (s *Server) requireSignOuts(ctx context.Context, p Principal, tenant string
 	if tenant == "" {
 		return invalidRequest("tenant is required")
 	}
-	return s.requireRevocations(ctx, p, tenant, change)
+	if err := s.requireRevocations(ctx, p, tenant, change); err != nil {
+		return err
+	}
+	if change && s.cfg.SignOuts == nil {
+		return notFound("this server does not store sign-outs; ask a broker")
+	}
+	return nil
 }
 
 func (s *Server) signOut(w http.ResponseWriter, r *http.Request, p Principal) error {
@@ -38,7 +50,7 @@ func (s *Server) signOut(w http.ResponseWriter, r *http.Request, p Principal) er
 	if err := s.requireSignOuts(r.Context(), p, req.Tenant, true); err != nil {
 		return err
 	}
-	result, err := s.cfg.Revocations.SignOut(r.Context(), req)
+	result, err := s.cfg.SignOuts.SignOut(r.Context(), req)
 	if err != nil {
 		return err
 	}
@@ -64,7 +76,7 @@ func (s *Server) mergeSignOuts(w http.ResponseWriter, r *http.Request, p Princip
 	if err := s.requireSignOuts(r.Context(), p, tenant, true); err != nil {
 		return err
 	}
-	if err := s.cfg.Revocations.MergeSignOuts(r.Context(), tenant, list.SignOuts); err != nil {
+	if err := s.cfg.SignOuts.MergeSignOuts(r.Context(), tenant, list.SignOuts); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusNoContent)

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/rules/revocation"
 )
 
-// SignOut implements admin.Config.Revocations.
+// SignOut implements admin.Config.SignOuts.
 func (r *Revocations) SignOut(ctx context.Context, req admin.SignOutRequest) (result admin.SignOutResult, err error) {
 	switch {
 	case req.Expires.IsZero():
@@ -58,7 +58,7 @@ func (r *Revocations) checkSubjectCapacity(req admin.SignOutRequest) error {
 		req.Subject, revocation.MaxSignOutsPerSubject)}
 }
 
-// MergeSignOuts implements admin.Config.Revocations.
+// MergeSignOuts implements admin.Config.SignOuts.
 func (r *Revocations) MergeSignOuts(ctx context.Context, tenant string, copied []admin.SignOut) error {
 	cmd := catalog.MergeSignOuts{Tenant: tenant}
 	for _, e := range copied {
