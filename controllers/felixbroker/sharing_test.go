@@ -82,19 +82,19 @@ func storedStream(namespace, brokerNamespace string) *v1alpha1.FelixStream {
 func TestRelayAccessCheckIncludesSharedStreams(t *testing.T) {
 	own, teams := storedStream("ns", ""), storedStream("team", "ns")
 	for name, c := range map[string]struct {
-		streams []client.Object
+		streams []*v1alpha1.FelixStream
 		allowed string // the namespace that grants access
 		want    bool
 	}{
-		"only a team grants access":   {[]client.Object{own, teams}, "team", false},
-		"no namespace grants access":  {[]client.Object{own, teams}, "", true},
-		"no team uses the pool yet":   {[]client.Object{teams}, "", false},
-		"a stream on foreign brokers": {[]client.Object{storedStream("ns", "other")}, "", false},
+		"only a team grants access":   {[]*v1alpha1.FelixStream{own, teams}, "team", false},
+		"no namespace grants access":  {[]*v1alpha1.FelixStream{own, teams}, "", true},
+		"no team uses the pool yet":   {[]*v1alpha1.FelixStream{teams}, "", false},
+		"a stream on foreign brokers": {[]*v1alpha1.FelixStream{storedStream("ns", "other")}, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			objects := []client.Object{newBroker()}
 			for _, s := range c.streams {
-				objects = append(objects, s.DeepCopyObject().(client.Object))
+				objects = append(objects, s.DeepCopy())
 			}
 			f := newFixture(t, interceptor.Funcs{Create: func(ctx context.Context, api client.WithWatch, o client.Object, opts ...client.CreateOption) error {
 				review, ok := o.(*authorizationv1.LocalSubjectAccessReview)

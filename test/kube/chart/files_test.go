@@ -103,7 +103,7 @@ func TestSchemaAllowsAnotherNamespacesBroker(t *testing.T) {
 	readYAML(t, chartDir+"/values.schema.json", &schema)
 	for _, kind := range []string{"streams", "caches"} {
 		node := schema
-		for _, key := range strings.Fields("properties " + kind + " additionalProperties properties spec properties brokerRef properties namespace") {
+		for key := range strings.FieldsSeq("properties " + kind + " additionalProperties properties spec properties brokerRef properties namespace") {
 			node, _ = node[key].(map[string]any)
 		}
 		if node == nil {
