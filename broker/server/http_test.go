@@ -353,6 +353,12 @@ func TestHTTPUnavailableShardDoesNotBlockTheOthers(t *testing.T) {
 	late := &leaderlessShard{Place: places[0]}
 	places[0] = late
 	f.check("GET s/events", nil, 503, `"code":"shard_unavailable","message":"shard 0: `)
+	_, body, err := f.send("GET s/events?latest_per_key=true", nil)
+	testkit.Must(t, err)
+	if e, err := ssetest.NewReader(body).Next(); err != nil || !strings.Contains(e.Data, `"unavailable":[0]`) {
+		t.Errorf("a table's first event: got %+v, %v; want a start that lists shard 0 as unavailable", e, err)
+	}
+	testkit.Must(t, body.Close())
 	c := f.events("?from=earliest", ",0")
 	places[1].Publish(&stream.Publish{Records: wire.RecordsOf([]byte("first")), Done: func(stream.Result) {}})
 	c.want("", "first", ",1")

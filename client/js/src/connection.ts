@@ -6,13 +6,18 @@ import { backoff, Condition, until } from "./wait.js";
 
 const CONNECT_TIMEOUT_MS = 15_000;
 const MAX_SPREAD_MS = 60_000;
-/** Operations other than tables fail after the broker has rejected this many consecutive tokens from the callback. */
+/** Operations fail after this many consecutive results of the callback were rejected, unless they outlast that. */
 const MAX_REJECTIONS = 3;
 
 const isForbidden = (error: unknown) => error instanceof FelixError && error.code === "forbidden";
 
-/** @internal Tables outlast rejected tokens, and writes must not pass to another user. */
-export type OperationKind = "read" | "write" | "table";
+/** @internal Specifies how an operation depends on the token. */
+export interface OperationKind {
+  /** Whether it changes data, so that it must not pass to another user. */
+  writes?: boolean;
+  /** Reports whether it continues to wait after repeated rejections of the callback's results. */
+  outlasts?: (rejection: FelixError) => boolean;
+}
 
 /** @internal Callbacks for the events of a connection. */
 export interface Watcher {
@@ -152,7 +157,7 @@ export class Connection {
   async renewToken(): Promise<void> {
     const socket = this.#current;
     const identified = (this.#subjects.token ?? this.#subjects.broker) !== undefined;
-    const unattributed = identified ? [] : this.#operationsOf("write");
+    const unattributed = identified ? [] : this.#operationsWhere((kind) => kind.writes === true);
     this.#requestedRenewals++;
     this.#latestRequested = this.renewals + 1;
     try {
@@ -222,8 +227,8 @@ export class Connection {
     this.#lost = undefined;
   }
 
-  #operationsOf(...kinds: OperationKind[]): AbortController[] {
-    return [...this.#operations].filter(([, kind]) => kinds.includes(kind)).map(([controller]) => controller);
+  #operationsWhere(matches: (kind: OperationKind) => boolean): AbortController[] {
+    return [...this.#operations].filter(([, kind]) => matches(kind)).map(([controller]) => controller);
   }
 
   #abortOperations(error: Error): void {
@@ -308,8 +313,8 @@ export class Connection {
         rejections += rejected && error.reason !== "revoked" ? 1 : 0;
         const isFixed = typeof this.#options.token === "string";
         if (rejected && (isFixed || rejections >= MAX_REJECTIONS)) {
-          // A table that remains starts this loop again.
-          const failed = isFixed ? [...this.#operations.keys()] : this.#operationsOf("read", "write");
+          // An operation that remains starts this loop again.
+          const failed = this.#operationsWhere((kind) => isFixed || !kind.outlasts?.(error));
           failed.forEach((controller) => controller.abort(error));
           this.#failures++;
           break;

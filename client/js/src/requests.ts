@@ -82,7 +82,7 @@ export class Requester {
       controller.abort(clientError("timeout", "retry", `${op} ${path} timed out after ${this.timeoutMs} ms: ${cause}`));
     }, this.timeoutMs);
     try {
-      return await this.#connection.run(controller, () => perform(operation), op === "GET" ? "read" : "write");
+      return await this.#connection.run(controller, () => perform(operation), { writes: op !== "GET" });
     } catch (error) {
       // The last error's class and message do not account for earlier attempts.
       const { inFlight, possiblyApplied, lastError } = operation;

@@ -7,7 +7,7 @@ import type { Publisher } from "./publisher.js";
 import { decodeEvent, decodeLatest, decodeRecord, decodeWithSynced, type Gap, type LatestEvent, type StreamEvent, type StreamRecord, type Synced } from "./records.js";
 import type { Requester } from "./requests.js";
 import { emptyStore, tableStore, type TableStore } from "./store.js";
-import { type FollowOptions, Subscription } from "./subscription.js";
+import { type FollowOptions, type Owner, Subscription } from "./subscription.js";
 import { Table } from "./table.js";
 import type { Receipt } from "./types.js";
 
@@ -158,8 +158,7 @@ export class Stream {
   /** Opens a map of each matching key's current record, which follows the stream until it is closed. */
   table(options: TableOptions = {}): Table {
     checkOptions(options, `${TABLE_OPTIONS} signal`);
-    const { maxBytes, bufferBytes = TABLE_BUFFER_BYTES, signal } = options;
-    return new Table(this.#connection, `${this.#path}/events${eventsQuery({ ...options, latestPerKey: true })}`, { bufferBytes, signal }, maxBytes);
+    return this.#openTable(options, "table");
   }
 
   /**
@@ -178,7 +177,12 @@ export class Stream {
     const { key, keyPrefix, ...settings } = rest;
     const given = Object.entries(settings).filter(([, value]) => value !== undefined);
     const selection = `${this.#path}${eventsQuery({ key, keyPrefix })} ${given.sort().join()}`;
-    return tableStore(this.#connection, user ?? undefined, selection, () => this.table(rest));
+    return tableStore(this.#connection, user ?? undefined, selection, () => this.#openTable(rest, "store"));
+  }
+
+  #openTable(options: TableOptions, owner: Owner): Table {
+    const { maxBytes, bufferBytes = TABLE_BUFFER_BYTES, signal } = options;
+    return new Table(this.#connection, `${this.#path}/events${eventsQuery({ ...options, latestPerKey: true })}`, { bufferBytes, signal }, owner, maxBytes);
   }
 
   /** Returns a key's current record, or undefined if the key is absent or deleted. */

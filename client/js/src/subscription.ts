@@ -4,6 +4,7 @@ import { asError, clientError, type ErrorBody, explainUnsupported, FelixError, i
 import { EventParser } from "./events.js";
 import { bindMembers } from "./proxy.js";
 import type { Socket } from "./socket.js";
+import { NOT_A_TOKEN } from "./token.js";
 import { backoff, Condition, until } from "./wait.js";
 
 export interface FollowOptions {
@@ -22,6 +23,9 @@ export interface FollowOptions {
  * whose data is an error of the request that the subscription retries.
  */
 export type Decoder<T> = (type: string, data: unknown) => T | FelixError | undefined;
+
+/** @internal The owner of a subscription. A store is the table of `Stream.tableStore`. */
+export type Owner = "application" | "table" | "store";
 
 /** An entry takes effect when the application has consumed the values up to and including its own. */
 interface Entry<T> {
@@ -54,7 +58,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
   #error: Error | undefined;
 
   /** @internal */
-  constructor(connection: Connection, path: string, decode: Decoder<T>, { after, bufferBytes = 262_144, signal }: FollowOptions, isTable = false) {
+  constructor(connection: Connection, path: string, decode: Decoder<T>, { after, bufferBytes = 262_144, signal }: FollowOptions, owner: Owner = "application") {
     if (!Number.isInteger(bufferBytes) || bufferBytes < 1 || bufferBytes > 2 ** 30) {
       throw new RangeError("bufferBytes must be an integer from 1 to 1,073,741,824");
     }
@@ -66,7 +70,7 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
     this.#user = connection.user;
     this.#path = path;
     this.#decode = decode;
-    this.#isTable = isTable;
+    this.#isTable = owner !== "application";
     this.#window = bufferBytes;
     this.#position = after ?? undefined;
     const close = () => this.close();
@@ -74,9 +78,12 @@ export class Subscription<T> implements AsyncIterableIterator<T> {
     if (signal?.aborted) {
       close();
     }
+    // Programs wait for a table's `ready` or `error` to learn of a rejected token, but nothing would reopen a store.
+    // A table that has started outlasts a login page, which a proxy can send while the application's backend restarts.
+    const outlasts = ({ reason }: FelixError) => owner === "store" || (owner === "table" && this.#starts > 0 && reason === NOT_A_TOKEN);
     this.ready = new Promise((resolve, reject) => {
       this.#onStart = resolve;
-      connection.run(this.#controller, () => this.#follow(), isTable ? "table" : "read").catch((thrown: unknown) => {
+      connection.run(this.#controller, () => this.#follow(), { outlasts }).catch((thrown: unknown) => {
         const error = explainUnsupported(asError(thrown));
         signal?.removeEventListener("abort", close);
         reject(error);

@@ -5,7 +5,7 @@ import { asError, clientError } from "./errors.js";
 import { bindMembers } from "./proxy.js";
 import { decodeLatest, type LatestEvent, type StreamRecord } from "./records.js";
 import { rowKey, Rows, type TableChange } from "./rows.js";
-import { type Decoder, type FollowOptions, Subscription } from "./subscription.js";
+import { type Decoder, type FollowOptions, type Owner, Subscription } from "./subscription.js";
 
 /** A table at one moment. Later changes do not affect it. */
 export interface TableSnapshot {
@@ -19,12 +19,19 @@ export interface TableSnapshot {
 }
 
 type TableEvent = LatestEvent | { type: "start" | "oldest" | "interrupted" | "suspect" | "failure"; data: unknown };
+interface Start {
+  shards?: number;
+  /** The shards without which the response has started. Brokers before 0.6.0 do not report them. */
+  unavailable?: number[];
+}
 type Listener = (changes: readonly TableChange[]) => void;
 
 /** How long a table that resumes waits for all shards, before it shows the changes of those that are available. */
 const PARTIAL_AFTER_MS = 2000;
 /** A table stays synced for this long while it moves to an emptier broker. */
 const HAND_OVER_GRACE_MS = 2000;
+/** A table that is not synced reports a silence of this length, because the broker may be waiting for a shard. */
+const STALLED_AFTER_MS = 5000;
 
 const decode: Decoder<TableEvent> = (type, data) => {
   switch (type) {
@@ -66,6 +73,7 @@ export class Table implements Iterable<[string, StreamRecord]> {
   /** Whether the connection may be dead. If it responds after all, the subscription continues. */
   #suspect = false;
   #partialTimer: number | undefined;
+  #stallTimer: number | undefined;
   /** Runs while the table is moving to another broker and still counts as synced. */
   #graceTimer: number | undefined;
   #synced = false;
@@ -75,13 +83,13 @@ export class Table implements Iterable<[string, StreamRecord]> {
   #snapshot: TableSnapshot | undefined;
 
   /** @internal */
-  constructor(connection: Connection, path: string, { bufferBytes, signal }: FollowOptions, maxBytes = 64 << 20) {
+  constructor(connection: Connection, path: string, { bufferBytes, signal }: FollowOptions, owner: Owner, maxBytes = 64 << 20) {
     if (!Number.isSafeInteger(maxBytes) || maxBytes < 1) {
       throw new RangeError("maxBytes must be a positive integer");
     }
     bindMembers(this, Table.prototype);
     this.#maxBytes = maxBytes;
-    this.#subscription = new Subscription(connection, path, decode, { bufferBytes, signal }, true);
+    this.#subscription = new Subscription(connection, path, decode, { bufferBytes, signal }, owner);
     this.ready = new Promise((resolve, reject) => {
       this.#onReady = resolve;
       this.#onEnd = reject;
@@ -93,6 +101,7 @@ export class Table implements Iterable<[string, StreamRecord]> {
     // This outlasts a failure, because a failed table still has the previous user's values.
     user.addEventListener("abort", () => this.#end(asError(user.reason), true), untilClosed);
     connection.watch({ onFailure: (error) => this.#noteFailure(error) }, this.#closer.signal);
+    this.#watchForStall(true);
     void this.#follow();
   }
 
@@ -184,8 +193,7 @@ export class Table implements Iterable<[string, StreamRecord]> {
         this.#rows.stageRemoval(event.data as Pick<StreamRecord, "shard" | "offset">);
         break;
       case "start":
-        this.#shards = (event.data as { shards?: number }).shards;
-        this.#expectLoad();
+        this.#start(event.data as Start);
         break;
       case "reset":
         this.#syncedShards = undefined;
@@ -211,6 +219,14 @@ export class Table implements Iterable<[string, StreamRecord]> {
       case "failure":
         this.#noteFailure(asError(event.data));
         break;
+    }
+  }
+
+  #start({ shards, unavailable }: Start): void {
+    this.#shards = shards;
+    this.#expectLoad();
+    if (unavailable) {
+      this.#noteFailure(clientError("shard_unavailable", "retry", `the table is waiting for unavailable shards: ${unavailable.join(", ")}`));
     }
   }
 
@@ -266,6 +282,15 @@ export class Table implements Iterable<[string, StreamRecord]> {
     }
   }
 
+  /** Starts to measure a silence again, or stops. */
+  #watchForStall(isWaiting: boolean): void {
+    clearTimeout(this.#stallTimer);
+    if (isWaiting && !this.#failure) {
+      const message = `the table has received nothing for ${STALLED_AFTER_MS / 1000} s; the broker or one of the stream's shards may be unavailable`;
+      this.#stallTimer = setTimeout(() => this.#noteFailure(this.#failure ?? clientError("timeout", "retry", message)), STALLED_AFTER_MS);
+    }
+  }
+
   #endGrace(): void {
     clearTimeout(this.#graceTimer);
     this.#graceTimer = undefined;
@@ -297,6 +322,7 @@ export class Table implements Iterable<[string, StreamRecord]> {
     const changes = this.#phase === "loading" ? [] : this.#rows.commit();
     const isLive = this.#phase === "synced" && !this.#suspect;
     const synced = isLive || this.#graceTimer !== undefined;
+    this.#watchForStall(this.#phase === "loading" || this.#phase === "partial");
     const lastError = synced ? undefined : this.#failure;
     const sameStatus = synced === this.#synced && error === this.#error && lastError === this.#lastError;
     if (changes.length > 0) {

@@ -1,9 +1,12 @@
 import { fromBase64, toText } from "./encoding.js";
-import { clientError } from "./errors.js";
+import { clientError, FelixError } from "./errors.js";
 import type { ClientOptions } from "./types.js";
 import { until } from "./wait.js";
 
 const CALLBACK_TIMEOUT_MS = 15_000;
+
+/** @internal The reason of the error for a token function that returned a page or an error's body. */
+export const NOT_A_TOKEN = "not_a_token";
 
 /** @internal Returns a token's subject and its expiry in Unix milliseconds. They are undefined and NaN if it is not a JWT. */
 export function claimsOf(token: string): { subject?: string; expiry: number } {
@@ -40,7 +43,8 @@ export async function fetchToken(token: ClientOptions["token"], signal: AbortSig
   }
   // A proxy's login page or an error's body can be private, so it goes neither to the broker nor into the message.
   if (typeof token === "function" && /^\s*[<{]/.test(result)) {
-    throw clientError("unauthenticated", "retry", "the token function returned HTML or JSON; return only the token, or null if the user is signed out");
+    const message = "the token function returned HTML or JSON; return only the token, or null if the user is signed out";
+    throw new FelixError({ code: "unauthenticated", retry: "fatal", message, detail: { reason: NOT_A_TOKEN } });
   }
   return result.trim();
 }

@@ -31,7 +31,14 @@ function script(t, options) {
     stream: client.stream("s"),
     send: (...events) => act(({ id, socket }) => socket.data(id, events.join("")), 400),
     fail: (code, message = code) => act(({ id, socket }) => socket.end(id, { status: 400, error: { code, message, retry: "fatal" } }), 400),
-    disconnect: () => act(({ socket }) => socket.onclose(), 11_000),
+    /** Returns when the client has sent its next request, or after the longest backoff. */
+    async disconnect() {
+      const sent = requests.length;
+      await act(({ socket }) => socket.onclose(), 100);
+      for (let i = 0; i < 110 && requests.length === sent; i++) {
+        await wait(100);
+      }
+    },
   };
 }
 
@@ -198,31 +205,66 @@ test("a token function that returns null empties the tables, and the client can 
   assert.deepEqual(stateOf(again), [{}, false, "signed_out"]);
 });
 
-for (const [name, failure, message] of [
-  ["a login page", () => "<!doctype html><title>Sign in</title>", /returned HTML/],
+for (const [name, failure, message, startedCode, newCode] of [
+  ["a login page", () => "<!doctype html><title>Sign in</title>", /returned HTML/, undefined, "unauthenticated"],
   ["an exception", () => Promise.reject(new Error("status 502")), /status 502/],
-  ["a rejected token", () => "rejected", /unauthenticated/],
-  ["a missing result", () => undefined, /must be a string.* but is undefined; return only the token/],
-  ["a parsed response", () => ({ token: "good" }), /must be a string.* but is object; return only the token/],
+  ["a rejected token", () => "rejected", /unauthenticated/, "unauthenticated", "unauthenticated"],
+  ["a missing result", () => undefined, /must be a string.* but is undefined; return only the token/, "unauthenticated", "unauthenticated"],
+  ["a parsed response", () => ({ token: "good" }), /must be a string.* but is object; return only the token/, "unauthenticated", "unauthenticated"],
 ]) {
-  test(`a table reports and outlasts ${name} from the token function`, async (t) => {
-    let token = failure;
+  test(`after ${name} from the token function, a store retries, and a table ends only for a rejection`, async (t) => {
+    let token = () => "good";
     const auth = ({ id, token }, socket) => (token === "good" ? socket.end(id) : socket.fail(id, "unauthenticated", "fatal"));
-    const { stream, send, wait } = script(t, { token: () => token(), auth });
-    const table = stream.table();
-    const seen = renders(table);
+    const { stream, send, disconnect, wait, requests } = script(t, { token: () => token(), auth });
+    const started = stream.table();
+    await send(start, synced);
+    token = failure;
+    await disconnect();
+    const [table, subscription, store] = [stream.table(), stream.subscribe(), stream.tableStore({ key: "a" })];
+    const rejections = [];
+    [table, subscription].forEach(({ ready }, i) => ready.catch((error) => (rejections[i] = error.code)));
+    store.subscribe(() => undefined);
     await wait(120_000);
-    assert.match(table.getSnapshot().lastError.message, message);
-    assert.deepEqual([table.error, seen.length], [undefined, 1]);
+    assert.deepEqual([started.error?.code, table.error?.code, rejections[0], rejections[1]], [startedCode, newCode, newCode, newCode]);
+    assert.match(store.getSnapshot().lastError.message, message);
+
     token = () => "good";
     await wait(11_000);
-    await send(start, put(0, "a", "1"), synced);
-    assert.deepEqual([...stateOf(table), table.lastError], [{ a: "1" }, true, undefined, undefined]);
+    const { id, socket } = requests.findLast(({ path }) => path.includes("key=a"));
+    socket.data(id, start + put(0, "a", "1") + synced);
+    await wait(400);
+    const { records, error, lastError } = store.getSnapshot();
+    assert.deepEqual([texts(records), error, lastError], [{ a: "1" }, undefined, undefined]);
   });
 }
 
 test("a client rejects the promise of a token function that was called by mistake", (t) => {
   assert.throws(() => script(t, { token: Promise.resolve("good") }), /token is a promise/);
+});
+
+test("a new table names the shards that it waits for", async (t) => {
+  const { stream, send } = script(t);
+  const table = stream.table();
+  await send(notice("start", { shards: 3, latest_per_key: true, unavailable: [1, 2] }), put(0, "a", "1"));
+  assert.deepEqual([table.size, table.lastError?.code, table.lastError?.message.endsWith("1, 2")], [0, "shard_unavailable", true]);
+  await send(synced);
+  assert.deepEqual([...stateOf(table), table.lastError], [{ a: "1" }, true, undefined, undefined]);
+});
+
+test("a table reports a load that has stalled, but not a slow one", async (t) => {
+  const { stream, send, wait } = script(t);
+  const [unanswered, table] = [stream.table(), stream.table()];
+  await send(start);
+  for (let i = 0; i < 3; i++) {
+    await wait(4000);
+    await send(put(i, "a", "1"));
+    assert.equal(table.lastError, undefined);
+  }
+  await wait(6000);
+  assert.deepEqual([unanswered.lastError?.code, table.lastError?.code], ["timeout", "timeout"]);
+  await send(synced);
+  await wait(6000);
+  assert.deepEqual([table.synced, table.lastError], [true, undefined]);
 });
 
 test("a table reports the failure of a shard that it retries", async (t) => {

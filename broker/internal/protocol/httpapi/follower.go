@@ -173,6 +173,8 @@ type startNotice struct {
 	Shards          int  `json:"shards"`
 	LatestPerKey    bool `json:"latest_per_key,omitempty"`
 	FollowRetention bool `json:"follow_retention,omitempty"`
+	// Unavailable lists the postponed shards of a response with LatestPerKey, whose "synced" event waits for them.
+	Unavailable []uint32 `json:"unavailable,omitempty"`
 }
 
 // start sends head and the "start" event, and then starts a feeder for each shard. That event's id lets a client resume
@@ -193,10 +195,14 @@ func (f *follower) start(to sink, head []byte, subs []*subscription, keepAlive t
 		}
 	}
 	f.liveShards.Add(int32(len(f.postponed)))
+	started := startNotice{Shards: len(subs), LatestPerKey: f.latestPerKey, FollowRetention: f.followsRetention}
 	for _, o := range f.postponed {
 		f.unsynced.add(int(o.Shard))
+		if f.latestPerKey {
+			started.Unavailable = append(started.Unavailable, o.Shard)
+		}
 	}
-	head, started := append(head, retryField(0)...), startNotice{len(subs), f.latestPerKey, f.followsRetention}
+	head = append(head, retryField(0)...)
 	if f.recreated { // repeat the old id, so that a client that is cut off here still learns of the recreation
 		head = f.appendRecreation(appendNotice(head, "start", started, f.id), at)
 	} else {

@@ -56,7 +56,7 @@ async def fetch_token(source: str | TokenFunction) -> str | None:
     # A proxy's login page or an error's body can be private, so it goes neither to the broker nor into the message.
     if token.lstrip().startswith(("<", "{")):
         message = "the token function returned HTML or JSON; return only the token, or None if the user is signed out"
-        raise client_error("unauthenticated", "retry", message)
+        raise client_error("unauthenticated", "fatal", message)
     return token.strip()
 
 
