@@ -19,7 +19,7 @@ from support.brokers import PATIENCE, ROOT, eventually, retry
 @pytest.fixture
 def name(broker, request):
     """The name of a new compacted stream with three shards."""
-    name = request.node.name.replace("[", "-").replace("]", "")[:60]
+    name = request.node.name.replace("[", "-").replace("]", "")[-60:].lstrip("-")
     broker.run("stream", "create", name, "--shards", "3", "--compaction")
     return name
 
@@ -265,8 +265,22 @@ def test_ctrl_c_leaves_nothing(name, kind):
     assert [line for line in output.splitlines() if not any(text in line for text in expected)] == ["threads: 1"]
 
 
-def test_a_program_that_never_closes_its_client_loses_nothing(name):
-    with python("import sys, felix_streams as f; f.Client().stream(sys.argv[1]).send('a', key='k')", name) as child:
+UNCLOSED = """
+import os, sys, time, felix_streams as felix
+def token():
+    time.sleep(0.2)  # the interpreter begins to exit meanwhile
+    return os.environ["TOKEN"]
+url = os.environ["FELIX_HTTP_URL"].replace("127.0.0.1", "localhost")
+client = felix.Client(url, token=token, timeout=10) if sys.argv[2] == "threads" else felix.Client()
+client.stream(sys.argv[1]).send("a", key="k")
+"""
+
+
+@pytest.mark.parametrize("kind", ["plain", "threads"])
+def test_a_program_that_never_closes_its_client_loses_nothing(broker, name, kind, monkeypatch):
+    """A token function and a DNS lookup run in worker threads, which Python stops before the client closes."""
+    monkeypatch.setenv("TOKEN", felix.TokenIssuer(signing_key_file=broker.key).mint("ann", publish=name))
+    with python(UNCLOSED, name, kind) as child:
         output = child.communicate(timeout=PATIENCE)[0]
     with felix.Client() as client:
         assert client.stream(name).value("k"), output

@@ -6,7 +6,7 @@ from datetime import datetime
 
 import felix_streams as felix
 import pytest
-from felix_streams._settings import resolve
+from felix_streams._settings import Context, admin_urls, resolve
 
 from support.brokers import free_address, sign
 
@@ -179,3 +179,10 @@ def test_issuer_mistakes(broker, monkeypatch):
     monkeypatch.setattr("felix_streams._admin.RETRY_TIME", 0)
     with pytest.raises(felix.ConnectError, match="sign out at"):
         felix.TokenIssuer(signing_key_file=broker.key, admin=admins[0]).sign_out("ann", session="s")
+
+
+def test_an_admin_address_without_a_scheme_uses_tls_except_on_loopback():
+    plain = ["127.0.0.1:5001", "localhost:5001", "[::1]:5001"]
+    secure = ["felix.example.com:5001", "192.0.2.1:5001", "localhost.example.com"]
+    want = [*(f"http://{a}" for a in plain), *(f"https://{a}" for a in secure), "http://felix.example.com"]
+    assert admin_urls(Context(None), [*plain, *secure, "http://felix.example.com/"]) == want

@@ -281,6 +281,32 @@ async def test_a_silent_broker_unsyncs_the_table_and_is_replaced(server):
         assert table.synced
 
 
+@pytest.mark.parametrize("notice", [',"unavailable":[1]', ""])
+async def test_a_table_with_an_unavailable_shard_times_out_despite_changes_of_the_others(server, loop, notice):
+    def serve(call):
+        call.data(f'event: start\ndata: {{"shards":2,"latest_per_key":true{notice}}}\n\n')
+        for second in range(10):
+            loop.call_later(second, call.data, record(second))
+        loop.call_later(10, call.fail, "shard_unavailable", "retry")
+
+    server.serve = serve
+    async with connect() as client, asyncio.timeout(45):
+        with pytest.raises(felix.RequestTimeoutError, match=r"loading the table .*unavailable"):
+            await client.stream("s").table()
+
+
+async def test_publishes_that_time_out_during_an_outage_are_released(server):
+    server.down = True
+    client = connect(timeout=3)
+    for _ in range(600):
+        await client.stream("s").send("a")
+        await asyncio.sleep(0.1)
+    [queue] = client._publisher._queues.values()
+    retained = len(queue._unsent)
+    await client.close(flush=False)
+    assert retained <= 32
+
+
 async def test_a_slow_loop_over_changes_receives_each_keys_latest(server):
     server.serve = lambda call: call.data(record(0, "a") + TABLE_START) or server.requests.append(call)
     async with connect() as client, client.stream("s").table() as table:

@@ -45,10 +45,17 @@ class Feed:
         """The position after the last complete event."""
         self.starts = 0
         self.last_error: FelixError | None = None
-        """The latest failure since the last start."""
+        """The latest failure since the last start. That of a table's shard remains until the table is synced."""
         self._connection = connection
         self._is_table = is_table
         self._task: asyncio.Task[None] | None = None
+
+    @property
+    def awaits_shard(self) -> bool:
+        """Whether a table's load lacks a shard, as far as the broker has reported."""
+        error = self.last_error
+        lacks_shard = error is not None and error.code == "shard_unavailable" and error.reason not in _ROUTINE_ENDS
+        return self._is_table and lacks_shard
 
     def start(self) -> None:
         self._task = self._connection.start(self._follow, self.sink.on_end, outlasts_rejections=self._is_table)
@@ -173,6 +180,12 @@ class _Request:
                 message = "the broker does not support latest_per_key or tables; upgrade it"
                 raise client_error("unsupported", "fatal", message)
             self._feed.starts += 1
+            if "unavailable" in data:
+                message = f"waiting for unavailable shards: {', '.join(map(str, data['unavailable']))}"
+                self._feed.last_error = client_error("shard_unavailable", "retry", message)
+            elif not self._feed.awaits_shard:  # brokers before 0.6.0 do not list unavailable shards
+                self._feed.last_error = None
+        elif kind == "synced":
             self._feed.last_error = None
         elif kind == "gap" and latest_per_key:
             message = "the broker sent a gap instead of a reset, so deletions may have been missed"

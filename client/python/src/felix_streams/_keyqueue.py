@@ -65,7 +65,7 @@ class KeyQueue:
         self.last_error: FelixError | None = None
         self._publisher = publisher
         self._unsent: deque[Entry] = deque()
-        """Oldest first. Entries that have been withdrawn are removed when they reach the front."""
+        """Oldest first. Entries that have been withdrawn are removed when they reach the front, or by `expire`."""
         self._batches: list[_Batch] = []
         """The unacknowledged batches, oldest first. All use one socket."""
         self._max_records = _MAX_BATCH_RECORDS
@@ -145,6 +145,8 @@ class KeyQueue:
             if entry.created <= cutoff:
                 operation = f"publishing to {entry.stream.removeprefix('/v1/streams/')}"
                 self._publisher.settle(entry, self._publisher.connection.timeout_error(operation, self.last_error))
+        # Without a connection, nothing else removes them.
+        self._unsent = deque(entry for entry in self._unsent if entry.result is None)
         if self._batches and self._batches[0].sent_at <= cutoff:
             self.on_end(self._batches[0], client_error("timeout", "outcome_unknown", "no response"))
 

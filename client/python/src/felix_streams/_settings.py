@@ -1,5 +1,6 @@
 """Resolves settings as the felix command does: arguments, then environment variables, then the context file."""
 
+import ipaddress
 import os
 import ssl
 import sys
@@ -172,10 +173,20 @@ def resolve(
 
 def admin_urls(context: Context, admin: str | Sequence[str] | None) -> list[str]:
     addresses = split_addresses(variable("admin") or context.field("admin") if admin is None else admin, "admin")
-    urls = [address.rstrip("/") if "://" in address else f"http://{address}" for address in addresses]
+    urls = [address.rstrip("/") if "://" in address else _with_scheme(address) for address in addresses]
     for url in urls:
         check_url(url, ("http", "https"), "http://127.0.0.1:5001")
     return urls
+
+
+def _with_scheme(address: str) -> str:
+    """Chooses plain HTTP only on loopback, because the requests carry a token that manages the tenant."""
+    try:
+        host = urlsplit(f"//{address}").hostname or ""
+        is_loopback = host == "localhost" or ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        is_loopback = False
+    return f"http://{address}" if is_loopback else f"https://{address}"
 
 
 def split_addresses(addresses: str | Sequence[str], name: str) -> list[str]:

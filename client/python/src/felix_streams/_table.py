@@ -109,7 +109,8 @@ class LiveTable:
             if self._phase == "ended":
                 return
             self._apply(kind, data)
-        if any(kind == "message" for kind, _, _ in events):
+        # While a shard is unavailable, the changes of the others bring the load no closer to its end.
+        if not self._feed.awaits_shard and any(kind == "message" for kind, _, _ in events):
             self._chunks += 1
         return_credit(size)
         self._publish()

@@ -5,15 +5,32 @@ import concurrent.futures
 import os
 import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from contextlib import suppress
+from typing import Any, ParamSpec, TypeVar
 
 from .errors import client_error
 
 T = TypeVar("T")
+P = ParamSpec("P")
 
 _STOP_TIMEOUT = 5.0
 _POLL_INTERVAL = 0.5
 """On Windows, Ctrl-C does not interrupt a wait."""
+
+
+class _Workers(concurrent.futures.ThreadPoolExecutor):
+    """Runs token functions and DNS lookups.
+
+    Python stops all thread pools before it runs the exit handler that flushes a client. The flush may still have to
+    connect, so the calls then run in the event loop's thread.
+    """
+
+    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> concurrent.futures.Future[T]:
+        with suppress(RuntimeError):
+            return super().submit(fn, *args, **kwargs)
+        future: concurrent.futures.Future[T] = concurrent.futures.Future()
+        future.set_result(fn(*args, **kwargs))
+        return future
 
 
 class LoopThread:
@@ -71,6 +88,7 @@ class LoopThread:
         if self._loop is None:
             self._pid = os.getpid()
             self._loop = asyncio.new_event_loop()
+            self._loop.set_default_executor(_Workers(thread_name_prefix="felix_streams"))
             self._thread = threading.Thread(target=self._main, args=(self._loop,), name="felix_streams", daemon=True)
             self._thread.start()
         elif self._pid != os.getpid():
