@@ -167,7 +167,7 @@ func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex
 		},
 	})
 	if err == nil && b.notes != nil {
-		b.notes.Revocations = nil // a prune retains the notes of all backups
+		b.notes.Revocations, b.notes.SignOuts = nil, nil // a prune retains the notes of all backups
 	}
 	// An incomplete stream does not count as a last copy, so the listing alone is not enough evidence.
 	for i := 0; err == nil && i < len(missing); i++ {

@@ -192,6 +192,20 @@ func TestGoldenRevocations(t *testing.T) {
 	}
 }
 
+func TestGoldenSignOuts(t *testing.T) {
+	at := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	m := &manifest{ID: "20270101T000000.000Z-aaaaaa", Created: at, SignsOut: true, notes: &notes{SignOuts: []admin.SignOut{
+		{Tenant: "dev", Subject: "ann", ID: "1", Expires: at.Add(time.Hour), RevokedAt: at},
+	}}}
+	data, err := m.encode()
+	testkit.Must(t, err)
+	goldenfile.Check(t, "sign-outs.json", data)
+	got, err := decodeManifest(bytes.NewReader(data), visitor{})
+	if err != nil || !slices.Equal(got.signOuts(), m.signOuts()) {
+		t.Errorf("decode: got %+v, %v, want %+v", got, err, m.signOuts())
+	}
+}
+
 func TestRestoreKeepsSessionsSignedOut(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c, r := simcluster.New(t, testkit.Seed(t)), openRepository(t, t.TempDir())
@@ -211,6 +225,11 @@ func TestRestoreKeepsSessionsSignedOut(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		signOut("late", time.Hour)
 		r.create(source)
+		usage, err := r.readUsage(t.Context(), old, chunkIndex{})
+		testkit.Must(t, err)
+		if got := usage.signOuts(); got != nil {
+			t.Errorf("sign-outs that a prune keeps in memory: got %+v, want none", got)
+		}
 		r.restore(target, RestoreOptions{Backup: old})
 		list, err := target.SignOuts(t.Context(), admin.SignOutQuery{Tenant: "dev"})
 		var got []string
