@@ -25,7 +25,8 @@ func (v *Verifier) explain(tenant, token string, reason Reason) string {
 		return hintNoJWT
 	}
 	claimed, _ := claims["tid"].(string)
-	authentic := reason != ReasonSignature && v.signedFor(tenant, parsed) || claimed != tenant && v.signedFor(claimed, parsed)
+	signedForTenant := reason != ReasonSignature && v.signedFor(tenant, parsed)
+	authentic := signedForTenant || claimed != tenant && v.signedFor(claimed, parsed)
 	if !authentic {
 		return fmt.Sprintf("the token is not signed with a key that the broker trusts for tenant %.128q", tenant)
 	}

@@ -159,6 +159,7 @@ paths:
             Events of the types start, message (a record), base64 (a payload that is binary or contains CR), gap (a Gap),
             progress (only its id matters), synced (the history of all shards has been sent) and end (an Error). With latest_per_key, reset (discard all keys)
             replaces gap, and the text format has tombstone. The data of progress, synced, reset and tombstone is an empty object.
+            If the response starts without some shards, the start event lists them as unavailable.
             An id lists the next offset of each shard and a tag for the incarnation. If the Accept header names text/event-stream,
             a retryable error also has this status, with an end event.
           headers:

@@ -141,7 +141,8 @@ func (o *scheduler) Pop() reconcile.Request {
 	defer o.mu.Unlock()
 	var next *share
 	for _, s := range o.shares {
-		if !s.isEmpty() && o.mayStart(s) && (next == nil || compareShares(s, next) < 0) {
+		eligible := !s.isEmpty() && o.mayStart(s)
+		if eligible && (next == nil || compareShares(s, next) < 0) {
 			next = s
 		}
 	}

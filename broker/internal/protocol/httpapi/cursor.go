@@ -51,7 +51,8 @@ func parseEventID(text string) (id eventID, ok bool) {
 	}
 	id.tag = text[len(offsets):]
 	first := strings.TrimLeft(offsets, ",")
-	id.ranked = tagged && len(first) > 1 && first[0] == '0' && '0' <= first[1] && first[1] <= '9'
+	hasLeadingZero := len(first) > 1 && first[0] == '0' && '0' <= first[1] && first[1] <= '9'
+	id.ranked = tagged && hasLeadingZero
 	for field := range strings.SplitSeq(offsets, ",") {
 		at, h, ok := parsePosition(field, tagged)
 		if !ok || len(id.cursor) == catalog.MaxShards {

@@ -69,7 +69,9 @@ func (f *follower) trySubscribeAll(countKnown bool) ([]*subscription, error) {
 		})
 	}
 	f.tasks.Wait()
-	partial := f.others == earliest && !f.recreated && countKnown && historyKnown && !f.surveyAbandoned && slices.Contains(errs, nil)
+	layoutKnown := !f.recreated && countKnown && historyKnown
+	othersCanJoinLater := f.others == earliest && layoutKnown && !f.surveyAbandoned
+	partial := othersCanJoinLater && slices.Contains(errs, nil)
 	f.postponed = nil
 	var outdated error
 	for i, o := range openings {
