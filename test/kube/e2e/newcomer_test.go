@@ -69,7 +69,7 @@ func TestNewcomer(t *testing.T) {
 
 	// The expected output of each block.
 	want := [][]string{
-		{`STATUS: deployed`, `FelixBroker \S+/felix reconciled`, `FelixStream \S+/orders reconciled`},
+		{`STATUS: deployed`, `(?m)msg=Applied$`, `Applied resources: felixbroker/felix felixstream/orders`},
 		{
 			`user=` + newcomerUser, `uids=54321 54321 54321`, `zones=zone-\S+ zone-\S+ zone-\S+`, `(?m)^warnings=$`,
 			`felixbroker.felix.dev/felix +True +3 +3 `, `felixstream.felix.dev/orders +True +felix +Quorum +([0-9] +)?4 `,
