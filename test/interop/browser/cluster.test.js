@@ -37,11 +37,11 @@ describeInBrowsers("three-broker cluster", (launch) => {
       assert.ok(subscriptions[0].lag_records > 0 && subscriptions[0].state === "blocked");
     });
     await page.getByRole("link", { name: "Subscribers" }).click();
-    await showsColumn(page, "Subscribers", "State", ["blocked", "waiting", "waiting", "waiting"]);
+    await showsColumn(page, "Subscribers", "State", ["blocked", "waiting"]); // one row for the three shards of orders
     assert.equal((await column(page, "Subscribers", "Broker"))[0], owner);
     await screenshot(page, "subscribers");
 
-    const [id] = await column(page, "Subscribers", "ID");
+    const [id] = await column(page, "Subscribers", "IDs");
     const subs = (...args) => sandbox.run(felix, ["subs", ...context, "--admin", other.admin, ...args]);
     assert.match(subs().split("\n")[1], new RegExp(`^images +0 +${owner}/${id} +blocked`));
     assert.doesNotMatch(subs("--local"), /images/);

@@ -58,11 +58,12 @@ describeInBrowsers("console on a standalone broker", (launch) => {
     await go(page, "revocations");
     await shows(page, /No revocations/);
     const post = (path, body) => broker.request("POST", path, JSON.stringify({ tenant: "dev", ...body }));
-    await post("revocations", { subject: html });
+    const revoked = `${html} revoked`; // another test signs in with the subject html
+    await post("revocations", { subject: revoked });
     for (const subject of ["ann", "bo"]) {
       await post("revocations/sign-outs", { subject, id: `session-of-${subject}`, expires: new Date(Date.now() + 900_000) });
     }
-    await showsColumn(page, "Revoked subjects", "Subject", [html]);
+    await showsColumn(page, "Revoked subjects", "Subject", [revoked]);
     await showsColumn(page, "Sign-outs", "Subject", ["bo", "ann"]);
     await screenshot(page, "revocations");
     await page.getByLabel("Subject", { exact: true }).fill("ann");

@@ -60,7 +60,7 @@ var expectedOutput = map[string][][]string{
 		nil,
 		{`(?m)^999 vehicles$`},
 		nil,
-		{`(?m)^\{"speed": 55\}\nrevoked$`},
+		{`(?m)^\{"speed": 55\}$`, `(?m)^revoked$`}, // the client's log line can come between them
 	},
 	"docs/guides/published-python-client.md": {
 		devBrokerOutput,

@@ -1,12 +1,14 @@
 """Broker processes on free loopback ports."""
 
 import asyncio
-import itertools
+import atexit
 import json
 import os
+import secrets
 import socket
 import subprocess
 import time
+from contextlib import ExitStack
 from pathlib import Path
 from urllib.request import ProxyHandler, Request, build_opener
 
@@ -22,17 +24,27 @@ PATIENCE = 60
 LEEWAY = 60
 """The seconds for which brokers accept a token after its expiry."""
 
-# Ports come from below the kernel's ephemeral range, so that no outgoing connection takes one before its server starts.
-_ports = itertools.count(22000 + os.getpid() % 100 * 100)
+# Other suites run at the same time, so ports are reserved as in internal/transport/freeport: a UDP socket bound to
+# port + _PORT_COUNT locks the port until the process exits.
+_FIRST_PORT = 10_000
+_PORT_COUNT = 11_000
+_locks = ExitStack()
+atexit.register(_locks.close)
 
 
 def free_address():
-    for port in _ports:
-        with socket.socket() as probe:
+    start = secrets.randbelow(_PORT_COUNT)
+    for n in range(_PORT_COUNT):
+        port = _FIRST_PORT + (start + n) % _PORT_COUNT
+        with ExitStack() as attempt, socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
+            lock = attempt.enter_context(socket.socket(type=socket.SOCK_DGRAM))
             try:
-                probe.bind(("127.0.0.1", port))
+                lock.bind(("127.0.0.1", port + _PORT_COUNT))
+                udp.bind(("127.0.0.1", port))
+                tcp.bind(("127.0.0.1", port))
             except OSError:
                 continue
+            _locks.enter_context(attempt.pop_all())
         return f"127.0.0.1:{port}"
     raise AssertionError
 
