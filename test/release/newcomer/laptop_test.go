@@ -85,9 +85,9 @@ func TestLaptop(t *testing.T) {
 		}
 		t.Run(filepath.Base(page), func(t *testing.T) { runPage(ctx, t, s, page) })
 	}
-	// Only the example programs may be left untracked.
+	// Git must ignore everything that the pages create.
 	out, err := exec.CommandContext(ctx, "git", "-C", clone, "status", "--porcelain").CombinedOutput()
-	if err != nil || string(out) != "?? _try/\n" {
+	if err != nil || len(out) > 0 {
 		t.Errorf("git status afterwards: %v\n%s", err, out)
 	}
 }
