@@ -37,7 +37,13 @@ describeInBrowsers("three-broker cluster", (launch) => {
       assert.ok(subscriptions[0].lag_records > 0 && subscriptions[0].state === "blocked");
     });
     await page.getByRole("link", { name: "Subscribers" }).click();
-    await showsColumn(page, "Subscribers", "State", ["blocked", "waiting"]); // one row for the three shards of orders
+    await eventually(async () => {
+      // A subscriber has one row for each broker that it reads from, which depends on the shards' leaders.
+      const { subscriptions } = await other.request("GET", "subscriptions?scope=cluster");
+      const serving = new Set(subscriptions.filter((s) => s.stream === "orders").map((s) => s.node));
+      assert.deepEqual(await column(page, "Subscribers", "State"), ["blocked", ...Array(serving.size).fill("waiting")]);
+      assert.ok(serving.size > 0);
+    });
     assert.equal((await column(page, "Subscribers", "Broker"))[0], owner);
     await screenshot(page, "subscribers");
 
