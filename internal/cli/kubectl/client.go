@@ -119,7 +119,7 @@ func (f *clientFlags) readConnection(ctx context.Context, api *kube.API, broker 
 	if _, missing := errors.AsType[*kube.MissingError](err); missing {
 		return nil, &decide.Refusal{
 			Reason: fmt.Sprintf("namespace %s has no ConfigMap %s with the address of FelixBroker %s", api.Namespace, desired.ConnectionName(broker), broker),
-			Remedy: "the operator creates it once a FelixStream or FelixCache here is admitted to those brokers; see 'kubectl felix streams'",
+			Remedy: "if 'kubectl felix streams' shows a ready stream or cache on those brokers, retry in 30s, when the operator has created it",
 		}
 	}
 	return connection, err
