@@ -158,7 +158,7 @@ type FelixCacheStatus struct {
 	// +optional
 	ReplicationFactor int32 `json:"replicationFactor,omitempty"`
 
-	// Total log size of all shards in bytes, counting one replica of each.
+	// Total log size of all shards in bytes, counting one replica of each. Unset while the size of a shard is unknown.
 	// +optional
 	LogBytes *resource.Quantity `json:"logBytes,omitempty"`
 

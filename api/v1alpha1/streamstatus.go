@@ -34,7 +34,7 @@ type FelixStreamStatus struct {
 	// +optional
 	ReplicationFactor int32 `json:"replicationFactor,omitempty"`
 
-	// Total log size of all shards in bytes, counting one replica of each.
+	// Total log size of all shards in bytes, counting one replica of each. Unset while the size of a shard is unknown.
 	// +optional
 	Bytes *resource.Quantity `json:"bytes,omitempty"`
 

@@ -200,3 +200,21 @@ func TestLongMessagesAreClipped(t *testing.T) {
 		}
 	}
 }
+
+func TestSizeIsUnsetWhileAShardIsUnreported(t *testing.T) {
+	for name, tc := range map[string]struct {
+		shard admin.Shard
+		want  string
+	}{
+		"unreported":                   {admin.Shard{Error: "down"}, "<nil>"},
+		"reported with an error":       {admin.Shard{Error: "disk full", NextOffset: 1, LogBytes: 20}, "120"},
+		"empty with a faulty follower": {admin.Shard{Error: "disk full", Reason: admin.ReasonFollowerFault}, "100"},
+	} {
+		var status v1alpha1.FelixStreamStatus
+		setShardStatus(&status, quorum(2))
+		setShardStatus(&status, quorum(2, func(s *admin.Stream) { s.Shards[1] = tc.shard }))
+		if got := status.Bytes.String(); got != tc.want {
+			t.Errorf("status.bytes with a shard that is %s: got %s, want %s", name, got, tc.want)
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -210,7 +211,9 @@ func cacheTable(scope tenantScope, caches ...admin.Cache) *term.Table {
 				sum.Error = fmt.Sprintf("shard %d: %s", s.Shard, s.Error)
 			}
 		}
-		t.Row(scope.cell(c.Spec.Tenant), formatStream(c.Spec.Namespace, c.Spec.Cache), c.Spec.Durability, len(c.Shards), sum.Keys, term.Bytes(uint64(sum.CacheBytes)),
+		partial := clusterops.Partial(c.Shards)
+		t.Row(scope.cell(c.Spec.Tenant), formatStream(c.Spec.Namespace, c.Spec.Cache), c.Spec.Durability, len(c.Shards),
+			clusterops.Total(uint64(sum.Keys), partial, formatCount), clusterops.Total(uint64(sum.CacheBytes), partial, term.Bytes),
 			term.Bytes(uint64(c.Spec.Limits.MaxBytes)), sum.Subscriptions, formatAge(c.CreatedAt), sum.Error)
 	}
 	return t

@@ -92,7 +92,8 @@ func (a *app) streamList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List streams",
 		Long: `List the streams that your token can see. RECORDS counts retained offsets, so it includes the control records that
-leader changes and trims write.`,
+leader changes and trims write. While a shard is unavailable, RECORDS and SIZE are "unknown", or end in "+" if they
+count only the other shards.`,
 		Example: "  felix stream list\n  felix stream list --namespace shop -o json",
 		Args:    checkArgs(cobra.NoArgs),
 	}

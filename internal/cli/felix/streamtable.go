@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -19,7 +20,7 @@ func streamTable(scope tenantScope, streams []admin.Stream) *term.Table {
 		var records, bytes uint64
 		readers, problem := 0, s.Mirror.Stopped
 		for _, sh := range s.Shards {
-			records += sh.NextOffset - min(sh.OldestOffset+sh.GapOffsets, sh.NextOffset)
+			records += retainedOffsets(&sh)
 			if s.Spec.Durability == string(catalog.Memory) {
 				bytes += uint64(max(sh.TailBytes, 0))
 			} else {
@@ -30,11 +31,19 @@ func streamTable(scope tenantScope, streams []admin.Stream) *term.Table {
 				problem = fmt.Sprintf("shard %d: %s", sh.Shard, sh.Error)
 			}
 		}
-		t.Row(scope.cell(s.Spec.Tenant), formatStream(s.Spec.Namespace, s.Spec.Stream), s.Spec.Durability, len(s.Shards), records, term.Bytes(bytes), readers,
+		partial := clusterops.Partial(s.Shards)
+		t.Row(scope.cell(s.Spec.Tenant), formatStream(s.Spec.Namespace, s.Spec.Stream), s.Spec.Durability, len(s.Shards),
+			clusterops.Total(records, partial, formatCount), clusterops.Total(bytes, partial, term.Bytes), readers,
 			cmp.Or(s.Spec.Queue.OnFull, "default"), formatAge(s.CreatedAt), mirrorRole(s.Mirror), problem)
 	}
 	return t
 }
+
+func retainedOffsets(s *admin.Shard) uint64 {
+	return s.NextOffset - min(s.OldestOffset+s.GapOffsets, s.NextOffset)
+}
+
+func formatCount(n uint64) string { return strconv.FormatUint(n, 10) }
 
 func describeStream(w io.Writer, s admin.Stream) error {
 	about := term.NewTable("STREAM", s.Spec.String())
@@ -91,8 +100,12 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	}
 	shards := term.NewTable(">SHARD", "?GROUP", "?LEADER", "?OWNER", ">OLDEST", ">NEXT", ">RECORDS", ">LOG", ">TAIL", ">SUBSCRIBERS", "?COMPACTION", "?PROBLEM")
 	for _, sh := range s.Shards {
-		shards.Row(sh.Shard, groupOf(&sh), sh.Leader, ownerOf(&sh), sh.OldestOffset, sh.NextOffset, sh.NextOffset-min(sh.OldestOffset+sh.GapOffsets, sh.NextOffset),
-			term.Bytes(uint64(max(sh.LogBytes, 0))), term.Bytes(uint64(max(sh.TailBytes, 0))), sh.Subscriptions, describeCleaning(sh.Compaction), problemOf(&sh))
+		figures := []any{sh.OldestOffset, sh.NextOffset, retainedOffsets(&sh), term.Bytes(max(sh.LogBytes, 0)), term.Bytes(max(sh.TailBytes, 0))}
+		if clusterops.Unreported(sh) {
+			figures = []any{"-", "-", clusterops.Unknown, clusterops.Unknown, clusterops.Unknown}
+		}
+		row := append([]any{sh.Shard, groupOf(&sh), sh.Leader, ownerOf(&sh)}, figures...)
+		shards.Row(append(row, sh.Subscriptions, describeCleaning(sh.Compaction), problemOf(&sh))...)
 	}
 	if _, err := fmt.Fprintln(w); err != nil {
 		return err

@@ -43,3 +43,39 @@ func TestDescribeShowsShardPlacement(t *testing.T) {
 		})
 	}
 }
+
+func TestTablesDoNotShowUnreportedShardsAsEmpty(t *testing.T) {
+	healthy := admin.Shard{NextOffset: 7, LogBytes: 70, Keys: 3, CacheBytes: 30}
+	unreported := admin.Shard{Shard: 1, Error: "down"}
+	diskFull := admin.Shard{NextOffset: 7, LogBytes: 70, Keys: 3, CacheBytes: 30, Error: "disk full"}
+	followerFault := admin.Shard{Error: "disk full", Reason: admin.ReasonFollowerFault}
+	for _, tc := range []struct {
+		name                  string
+		shards                []admin.Shard
+		list, describe, cache string
+	}{
+		{"empty", []admin.Shard{{}}, "Durable 1 0 0 B ", " 0 0 0 0 0 B 0 B 0", "Durable 1 0 0 B "},
+		{"unreported", []admin.Shard{unreported}, "Durable 1 unknown unknown ", " 1 - - unknown unknown unknown 0 down", "Durable 1 unknown unknown "},
+		{"partly reported", []admin.Shard{healthy, unreported}, "Durable 2 7+ 70 B+ ", " 0 0 7 7 70 B 0 B 0", "Durable 2 3+ 30 B+ "},
+		{"reported with an error", []admin.Shard{diskFull}, "Durable 1 7 70 B ", " 0 0 7 7 70 B 0 B 0", "Durable 1 3 30 B "},
+		{"empty with a faulty follower", []admin.Shard{followerFault}, "Durable 1 0 0 B ", " 0 0 0 0 0 B 0 B 0", "Durable 1 0 0 B "},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			check := func(command, out, want string) {
+				t.Helper()
+				if got := strings.Join(strings.Fields(out), " "); !strings.Contains(got, want) {
+					t.Errorf("%s: got %q, want %q in it", command, got, want)
+				}
+			}
+			s := admin.Stream{Spec: admin.StreamSpec{Durability: "Durable"}, Shards: tc.shards}
+			check("stream list", streamTable(tenantScope{}, []admin.Stream{s}).String(), tc.list)
+			var described bytes.Buffer
+			if err := describeStream(&described, s); err != nil {
+				t.Fatalf("stream describe: got %v, want no error", err)
+			}
+			check("stream describe", described.String(), tc.describe)
+			c := admin.Cache{Spec: admin.CacheSpec{Durability: "Durable"}, Shards: tc.shards}
+			check("cache list", cacheTable(tenantScope{}, c).String(), tc.cache)
+		})
+	}
+}

@@ -9,6 +9,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/cli/kubectl/kube"
 	"felix.dev/felix/internal/cli/kubectl/show"
 	"felix.dev/felix/internal/sharedbroker"
@@ -71,7 +72,7 @@ func (a *app) storedEntries(ctx context.Context, api *kube.API, b *v1alpha1.Feli
 	}
 	defer q.close()
 	add := func(kind, name, durability string, owner admin.Owner, shards []admin.Shard) {
-		e := show.UnmanagedEntry{Name: name, Kind: kind, Broker: b.Name, Durability: durability, Shards: len(shards)}
+		e := show.UnmanagedEntry{Name: name, Kind: kind, Broker: b.Name, Durability: durability, Shards: len(shards), Partial: clusterops.Partial(shards)}
 		if owner.Namespace != "" && owner.Namespace != b.Namespace {
 			e.Owner = owner.Namespace + "/" + owner.Name
 		}

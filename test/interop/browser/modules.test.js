@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { EventParser } from "../../../broker/internal/ops/console/ui/events.js";
 import { layOut } from "../../../broker/internal/ops/console/ui/layout.js";
 import { rateHistory, sample } from "../../../broker/internal/ops/console/ui/rates.js";
-import { storageFigures } from "../../../broker/internal/ops/console/ui/summary.js";
+import { storageFigures, summarize } from "../../../broker/internal/ops/console/ui/summary.js";
 
 test("fuzz: events survive arbitrary text and chunk boundaries", () => {
   let seed = 1;
@@ -51,4 +51,20 @@ test("storage figures sum the shards and show the worst state of compaction", ()
     { log_bytes: 10, compaction: { state: "stalled", pending_bytes: 2 } },
   ];
   assert.deepEqual(storageFigures(shards), { "Expanded size": "60 B", Compaction: "stalled", "Not yet compacted": "3 B" });
+});
+
+test("totals do not count an unreported shard as empty", () => {
+  const empty = { oldest_offset: 0n, next_offset: 0n, log_bytes: 0, tail_bytes: 0, subscriptions: 0 };
+  const healthy = { ...empty, next_offset: 7n, log_bytes: 70 };
+  const unreported = { ...empty, error: "down" };
+  const totals = (shards, spec = {}) => {
+    const { records, size } = summarize({ incarnation: "totals", spec, shards });
+    return [records, size];
+  };
+  assert.deepEqual(totals([empty]), ["0", "0 B"]);
+  assert.deepEqual(totals([unreported]), ["unknown", "unknown"]);
+  assert.deepEqual(totals([healthy, unreported]), ["7 (partial)", "70 B (partial)"]);
+  assert.deepEqual(totals([healthy, unreported], { compaction: { enabled: true } }), ["7 (partial)", "70 B (partial)"]);
+  assert.deepEqual(totals([{ ...healthy, error: "disk full" }]), ["7", "70 B"]);
+  assert.deepEqual(totals([{ ...unreported, reason: "follower_fault" }]), ["0", "0 B"]);
 });

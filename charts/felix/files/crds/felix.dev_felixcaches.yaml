@@ -314,7 +314,7 @@ spec:
                 - type: integer
                 - type: string
                 description: Total log size of all shards in bytes, counting one replica
-                  of each.
+                  of each. Unset while the size of a shard is unknown.
                 pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                 x-kubernetes-int-or-string: true
               maxBytes:

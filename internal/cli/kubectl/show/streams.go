@@ -11,6 +11,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/sharedbroker"
 	"felix.dev/felix/internal/text/term"
 )
@@ -70,6 +71,8 @@ func printStreamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now 
 		bytes := ""
 		if s.Status.Bytes != nil {
 			bytes = term.Bytes(s.Status.Bytes.Value())
+		} else if s.Status.ShardSummary != nil {
+			bytes = clusterops.Unknown
 		}
 		row = append(row, bytes, streamProblem(s))
 		if wide {

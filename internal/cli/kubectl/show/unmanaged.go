@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -15,14 +16,19 @@ type UnmanagedEntry struct {
 	Durability string `json:"durability"`
 	Shards     int    `json:"shards"`
 	Bytes      int64  `json:"bytes"`
-	Owner      string `json:"owner,omitempty"` // NAMESPACE/NAME of the owning object, if that is in another namespace
+	Partial    bool   `json:"partial,omitempty"` // whether Bytes lacks an unavailable shard
+	Owner      string `json:"owner,omitempty"`   // NAMESPACE/NAME of the owning object, if that is in another namespace
+}
+
+func (e *UnmanagedEntry) size() string {
+	return clusterops.Total(uint64(e.Bytes), e.Partial, term.Bytes)
 }
 
 // Shared prints a table of the streams and caches that other namespaces own.
 func Shared(w io.Writer, all []UnmanagedEntry) {
 	t := term.NewKubectlTable("SHARED", "KIND", "DURABILITY", "SHARDS", "BYTES", "BROKER", "OWNER")
 	for _, e := range all {
-		t.Row(e.Name, e.Kind, e.Durability, e.Shards, term.Bytes(e.Bytes), e.Broker, e.Owner)
+		t.Row(e.Name, e.Kind, e.Durability, e.Shards, e.size(), e.Broker, e.Owner)
 	}
 	fmt.Fprint(w, t)
 }
@@ -31,7 +37,7 @@ func Shared(w io.Writer, all []UnmanagedEntry) {
 func Unmanaged(w io.Writer, all []UnmanagedEntry) {
 	t := term.NewKubectlTable("UNMANAGED", "KIND", "DURABILITY", "SHARDS", "BYTES", "BROKER")
 	for _, e := range all {
-		t.Row(e.Name, e.Kind, e.Durability, e.Shards, term.Bytes(e.Bytes), e.Broker)
+		t.Row(e.Name, e.Kind, e.Durability, e.Shards, e.size(), e.Broker)
 	}
 	fmt.Fprint(w, t)
 }

@@ -7,7 +7,7 @@ import { bytes, count, encodeName, fullName } from "./format.js";
 import { pagedList } from "./pagedlist.js";
 import { poll } from "./poll.js";
 import { settings } from "./settings.js";
-import { health } from "./summary.js";
+import { formatTotal, health } from "./summary.js";
 import { cacheLink, hint, stats, table } from "./widgets.js";
 
 /** @import { Cache, Name, Shard } from "./types.js" */
@@ -19,7 +19,11 @@ const nameOf = ({ spec }) => ({ tenant: spec.tenant, namespace: spec.namespace, 
 function totals(shards) {
   /** @param {(shard: Shard) => number | undefined} value */
   const sum = (value) => shards.reduce((total, shard) => total + (value(shard) ?? 0), 0);
-  return { Keys: count(sum((s) => s.keys)), Size: bytes(sum((s) => s.cache_bytes)), Watches: count(sum((s) => s.subscriptions)) };
+  return {
+    Keys: formatTotal(shards, sum((s) => s.keys), count),
+    Size: formatTotal(shards, sum((s) => s.cache_bytes), bytes),
+    Watches: count(sum((s) => s.subscriptions)),
+  };
 }
 
 /** @param {AbortSignal} signal */

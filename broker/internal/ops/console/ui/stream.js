@@ -9,7 +9,7 @@ import { publishForm } from "./publish.js";
 import { rateHistory, sample } from "./rates.js";
 import { RecordView } from "./records.js";
 import { settings } from "./settings.js";
-import { health, storageFigures, summarize } from "./summary.js";
+import { health, isUnreported, storageFigures, summarize } from "./summary.js";
 import { ValueView } from "./values.js";
 import { button, hint, stats, table } from "./widgets.js";
 
@@ -96,7 +96,7 @@ function shardTable(shards) {
     { title: "Status", cell: (s) => h("div", {}, health([s]), hint(s.error ?? s.note ?? s.compaction?.detail ?? "")) },
     { title: "Leader", cell: (s) => s.leader ?? s.owner ?? "–" },
     { title: "In-sync replicas", cell: (s) => s.in_sync?.join(", ") ?? "–" },
-    { title: "Oldest offset", numeric: true, cell: (s) => String(s.oldest_offset) },
-    { title: "Next offset", numeric: true, cell: (s) => String(s.next_offset) },
+    { title: "Oldest offset", numeric: true, cell: (s) => (isUnreported(s) ? "unknown" : String(s.oldest_offset)) },
+    { title: "Next offset", numeric: true, cell: (s) => (isUnreported(s) ? "unknown" : String(s.next_offset)) },
   ]);
 }

@@ -12,16 +12,37 @@ import { badge } from "./widgets.js";
  */
 export const isCompacted = (stream) => !!stream.spec.compaction?.enabled || stream.shards.some((s) => s.compaction);
 
+/**
+ * Reports whether a shard's offsets and sizes are unknown. The admin API returns them as 0. A shard with an error can
+ * still have figures, as when its disk is full or only a follower has failed.
+ * @param {Shard} shard
+ */
+export const isUnreported = (shard) => !!shard.error && !shard.next_offset && shard.reason !== "follower_fault";
+
+/**
+ * Formats a sum over shards, and marks it if it lacks an unreported shard.
+ * @param {Shard[]} shards
+ * @param {number} sum
+ * @param {(n: number) => string} format
+ */
+export function formatTotal(shards, sum, format) {
+  if (!shards.some(isUnreported)) {
+    return format(sum);
+  }
+  return sum > 0 ? `${format(sum)} (partial)` : "unknown";
+}
+
 /** @param {Stream} stream */
 export function summarize(stream) {
   /** @param {(shard: Shard) => number} value */
   const sum = (value) => stream.shards.reduce((total, shard) => total + value(shard), 0);
   const latest = rateHistory(stream).at(-1);
   const offsets = sum((s) => Number(s.next_offset - s.oldest_offset - (s.gap_offsets ?? 0n)));
+  const isUpperLimit = offsets > 0 && isCompacted(stream) && !stream.shards.some(isUnreported);
   return {
     rate: latest && !stream.shards.some((s) => s.error) ? count(latest.rate) : "–",
-    records: `${offsets > 0 && isCompacted(stream) ? "≤ " : ""}${count(offsets)}`,
-    size: bytes(sum((s) => s.log_bytes || s.tail_bytes)),
+    records: `${isUpperLimit ? "≤ " : ""}${formatTotal(stream.shards, offsets, count)}`,
+    size: formatTotal(stream.shards, sum((s) => s.log_bytes || s.tail_bytes), bytes),
     subscriptions: count(sum((s) => s.subscriptions)),
   };
 }

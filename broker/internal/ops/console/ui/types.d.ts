@@ -43,6 +43,7 @@ export interface Shard {
   replicas?: string[];
   in_sync?: string[];
   error?: string;
+  reason?: string;
   note?: string;
 }
 
