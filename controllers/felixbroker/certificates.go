@@ -91,7 +91,14 @@ func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.Feli
 	if err != nil {
 		return nil, err
 	}
-	in.CA = ca
+	r.activeSince.CompareAndSwap(nil, new(in.Now))
+	in.CA, in.ActiveSince = ca, *r.activeSince.Load()
+	// Clients do not need the operator's CA for an externally issued server certificate.
+	if managed && pki.PhaseOf(ca) == pki.PhaseTrustBoth {
+		if in.Copies, err = r.bundleCopies(ctx, b); err != nil {
+			return nil, err
+		}
+	}
 	for _, leaf := range in.Wanted {
 		data, err := r.secretData(ctx, r.cfg.Client, b, leafSecretName(b, leaf.Name))
 		if err != nil {

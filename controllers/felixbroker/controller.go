@@ -113,6 +113,7 @@ type Reconciler struct {
 	applied         *appliedState
 	kinds           *kindCache
 	nodeList        atomic.Pointer[nodeList]
+	activeSince     atomic.Pointer[time.Time] // the first reconcile of certificates, which follows the leader election
 	mirrorReport    func(ctx context.Context, addr string) (*mirrorstatus.Report, error)
 }
 

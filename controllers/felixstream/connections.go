@@ -20,7 +20,7 @@ import (
 )
 
 // Every reconcile of a shared FelixStream updates its namespace's connection ConfigMaps, from cached objects. They
-// therefore follow a CA rotation within one PollInterval, which is well within the rotation's hold time.
+// therefore follow a CA rotation within one PollInterval. The rotation waits for them.
 //
 // A namespace can have thousands of streams, so the reads share the cache's objects, which must not be modified.
 

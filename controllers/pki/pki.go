@@ -55,6 +55,10 @@ type Input struct {
 	Hold time.Duration
 	// Brokers are the brokers' status reports. The slice is nil if they are unavailable, and empty if no broker is running.
 	Brokers []admin.ClusterBroker
+	// Copies are the copies of the bundle in other namespaces. They are needed only in PhaseTrustBoth.
+	Copies []BundleCopy
+	// ActiveSince is when this operator process began to reconcile.
+	ActiveSince time.Time
 }
 
 // Phase is the phase of a CA rotation.

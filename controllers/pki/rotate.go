@@ -17,11 +17,12 @@ const reportTimeout = time.Hour
 
 // Event reasons.
 const (
-	EventCACreated  = "CACreated"
-	EventCARotating = "CARotating"
-	EventCARotated  = "CARotated"
-	EventCALost     = "CALost"
-	EventIssued     = "CertificateIssued"
+	EventCACreated      = "CACreated"
+	EventCARotating     = "CARotating"
+	EventCARotated      = "CARotated"
+	EventCALost         = "CALost"
+	EventCANotPublished = "CANotPublished"
+	EventIssued         = "CertificateIssued"
 )
 
 // bootstrap creates the first CA or replaces a lost one. A lost CA's certificate is recovered from the leaf Secrets

@@ -30,8 +30,11 @@ type caState struct {
 	handledRequest string
 }
 
+// PhaseOf returns the rotation phase that the CA's Secret records.
+func PhaseOf(ca Data) Phase { return Phase(ca[keyPhase]) }
+
 func readState(d Data) caState {
-	s := caState{phase: Phase(d[keyPhase]), handledRequest: string(d[keyRequested])}
+	s := caState{phase: PhaseOf(d), handledRequest: string(d[keyRequested])}
 	s.current = readAuthority(d[keyCACert], d[keyCAKey])
 	s.next = readAuthority(d[keyNextCert], d[keyNextKey])
 	if certificates, err := certs.Parse(d[keyPrevious]); err == nil {

@@ -70,8 +70,12 @@ func (s *caState) advancePhase(in *Input, out *Output) error {
 	if out.Waits == "" {
 		out.Waits = in.pendingBrokers(s.phaseStart, trustsAll(s.trustedCAs()))
 	}
+	var warnings []Event
 	if out.Waits == "" {
-		return record(s.promoteNext(in.Now), nil)
+		out.Waits, warnings = s.awaitCopies(in)
+	}
+	if out.Waits == "" {
+		return record(append(warnings, s.promoteNext(in.Now)...), nil)
 	}
 	return nil
 }
