@@ -100,6 +100,31 @@ func TestPausedBrokerKeepsItsBudgetWhenAReadFails(t *testing.T) {
 	}
 }
 
+// `kubectl felix recover --recreate` advises these steps.
+func TestSharedBrokerWithTerminatingPVCIsDeletedAfterItsPod(t *testing.T) {
+	b := singleBrokerFixture(t)
+	shared := storedStream("team", "ns")
+	b.must(b.api.Create(b.Context(), shared))
+	b.terminateClaim()
+	setPolicy := func(policy v1alpha1.ClaimPolicy) {
+		is := b.broker()
+		is.Spec.DeletionPolicy, is.Spec.Storage.WhenDeleted = v1alpha1.BrokerDelete, policy
+		b.must(b.api.Update(b.Context(), is))
+	}
+	setPolicy(v1alpha1.ClaimDelete)
+	b.must(b.api.Delete(b.Context(), b.broker()))
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
+	setPolicy(v1alpha1.ClaimRetain)
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
+	b.must(b.api.Delete(b.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx-0"}}))
+	b.reconcile()
+	if b.hasObject("fx", &v1alpha1.FelixBroker{}) {
+		t.Errorf("reconcile after the pod's deletion: got conditions %+v, want no FelixBroker", b.broker().Status.Conditions)
+	}
+}
+
 func TestDeletionWaitsForTerminatingPVC(t *testing.T) {
 	for name, resolve := range map[string]func(*fixture){
 		"volume retained": func(b *fixture) { b.must(b.api.Create(b.Context(), retainedVolume())) },

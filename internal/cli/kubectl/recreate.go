@@ -58,7 +58,7 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o
 			return err
 		}
 	}
-	if err := a.replaceBroker(ctx, api, b, r.Object, o.wait); err != nil {
+	if err := a.replaceBroker(ctx, api, b, &r, o.wait); err != nil {
 		return partialErrorf(err, "to finish manually, run: kubectl delete felixbroker %[1]s -n %[2]s; once it is deleted: kubectl delete persistentvolumeclaims -n %[2]s -l %[3]s; then: kubectl create -f %[4]s",
 			b.Name, b.Namespace, labels.SelectorFromSet(desired.Selector(b)), file)
 	}
@@ -67,8 +67,10 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o
 }
 
 // replaceBroker deletes a FelixBroker and its PVCs, then creates the new FelixBroker. It retries transient errors.
-func (a *app) replaceBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, replacement *v1alpha1.FelixBroker, w waitOptions) error {
-	err := a.pollOperator(ctx, api, b.Name, &w, "the deletion of "+b.Name, func(ctx context.Context) (string, bool, error) { return deleteBroker(ctx, api, b) })
+func (a *app) replaceBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, r *decide.Recreate, w waitOptions) error {
+	err := a.pollOperator(ctx, api, b.Name, &w, "the deletion of "+b.Name, func(ctx context.Context) (string, bool, error) {
+		return deleteBroker(ctx, api, b, r.Unblock)
+	})
 	if err != nil {
 		return err
 	}
@@ -85,7 +87,7 @@ func (a *app) replaceBroker(ctx context.Context, api *kube.API, b *v1alpha1.Feli
 		return err
 	}
 	return a.poll(ctx, &w, "the creation of the FelixBroker", func(ctx context.Context) (string, bool, error) {
-		err := api.CreateBroker(ctx, replacement)
+		err := api.CreateBroker(ctx, r.Object)
 		return "", err == nil, err
 	})
 }
@@ -101,8 +103,9 @@ func saveManifest(file string, b *v1alpha1.FelixBroker) error {
 	return nil
 }
 
-// deleteBroker requests the deletion of a FelixBroker, and reports whether it and its pods are gone.
-func deleteBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (progress string, done bool, err error) {
+// deleteBroker requests the deletion of a FelixBroker, and reports whether it and its pods are gone. unblock is
+// decide.Recreate.Unblock.
+func deleteBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, unblock string) (progress string, done bool, err error) {
 	now, err := api.Broker(ctx, b.Name)
 	_, missing := errors.AsType[*kube.MissingError](err)
 	switch {
@@ -121,7 +124,18 @@ func deleteBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (
 			return "", false, err
 		}
 	}
-	return "waiting for the operator to finalize the FelixBroker", false, nil
+	progress = "waiting for the operator to finalize the FelixBroker"
+	if unblock == "" {
+		return progress, false, nil
+	}
+	if blocker, blocked := decide.Reported(now, v1alpha1.ConditionProgressing, v1alpha1.ReasonDeleting); blocked {
+		return "", false, &decide.Refusal{Reason: fmt.Sprintf("the operator reports %q", blocker), Remedy: unblock}
+	}
+	_, failing := decide.Reported(now, v1alpha1.ConditionProgressing, v1alpha1.ReasonFailed)
+	if failing || now.Spec.State == v1alpha1.StatePaused { // either hides a blocked deletion in the status
+		progress += "; if other namespaces use it, the deletion is blocked; " + unblock
+	}
+	return progress, false, nil
 }
 
 func joinPodNames(pods []corev1.Pod) string {

@@ -1,6 +1,7 @@
 package kubectl
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/cli/kubectl/kube/kubetest"
 )
 
 func (w *testEnv) terminateClaim(n int32) {
@@ -96,5 +98,52 @@ func TestRecreateReleasesTerminatingPVCs(t *testing.T) {
 	w.fails("missing permission", "recover", "--recreate", "--confirm", "lose all records of 2 streams of shop/felix", "--save", w.file("saved.yaml"))
 	if got := w.broker().Spec.Storage.WhenDeleted; got != v1alpha1.ClaimDelete {
 		t.Errorf("whenDeleted is %q", got)
+	}
+}
+
+// Only the operator can tell a user of one namespace that other namespaces use the brokers.
+func TestRecreateExplainsDeletionThatOtherNamespacesBlock(t *testing.T) {
+	const blocker = "deletion is blocked by streams and caches of other namespaces (team-a/events)"
+	for _, c := range []struct {
+		state           v1alpha1.State
+		reason, message string
+		cause           string
+		waits           bool
+	}{
+		{v1alpha1.StateReconcile, v1alpha1.ReasonDeleting, blocker, blocker, false},
+		{v1alpha1.StatePaused, v1alpha1.ReasonPaused, "spec.state is Paused", "if other namespaces use it", true},
+		{v1alpha1.StateReconcile, v1alpha1.ReasonFailed, "quota exceeded", "if other namespaces use it", true},
+	} {
+		w := newTestEnv(t)
+		w.loseBrokers(false, []int32{1, 2}, nil)
+		w.terminateClaim(0)
+		b := w.broker()
+		b.Spec.State = c.state
+		w.put(b)
+		w.Intercept = func(out http.ResponseWriter, r *http.Request, permission, _ string) bool {
+			switch {
+			case permission == "list felixstreams" && !strings.Contains(r.URL.Path, "/namespaces/"):
+				kubetest.Fail(out, http.StatusForbidden, "Forbidden", "felixstreams is forbidden")
+			case permission == "delete felixbrokers":
+				b := w.broker()
+				b.DeletionTimestamp, b.Status.ObservedGeneration = new(metav1.Now()), b.Generation
+				meta.SetStatusCondition(&b.Status.Conditions, metav1.Condition{
+					Type: v1alpha1.ConditionProgressing, Status: metav1.ConditionFalse, Reason: c.reason, Message: c.message,
+				})
+				w.put(b)
+			default:
+				return false
+			}
+			return true
+		}
+		r := w.run("recover", "--recreate", "--confirm", "lose all records of 2 streams of shop/felix", "--save", w.file("saved.yaml"), "--timeout", "2s")
+		if waited := strings.Contains(r.stderr, "--timeout"); r.status == 0 || waited != c.waits {
+			t.Errorf("recreate with reason %s: got status %d and timeout %t, want a failure and timeout %t", c.reason, r.status, waited, c.waits)
+		}
+		for _, want := range []string{c.cause, `"whenDeleted":"Retain"`, "kubectl delete pod felix-0 -n shop", "kubectl create -f"} {
+			if !strings.Contains(r.stderr, want) {
+				t.Errorf("recreate with reason %s: got %q, want %q in it", c.reason, r.stderr, want)
+			}
+		}
 	}
 }

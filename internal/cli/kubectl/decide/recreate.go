@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/desired"
 )
 
 // Recreate is a plan to delete a FelixBroker and all its PVCs, and to create an empty FelixBroker of the same name.
@@ -27,6 +29,9 @@ type Recreate struct {
 	// RetainClaims reports that storage.whenDeleted must first be set to Retain, because the operator does not delete
 	// other namespaces' records. The command deletes the PVCs itself.
 	RetainClaims bool
+	// Unblock is the remedy if the operator refuses to discard the PVCs because other namespaces use them. It is empty
+	// unless Discard is set and the user cannot list those namespaces.
+	Unblock string
 }
 
 // PlanRecreate plans to recreate a FelixBroker. It returns a *Refusal unless quorum loss is confirmed, and the
@@ -51,6 +56,9 @@ func PlanRecreate(s *Snapshot) (Recreate, error) {
 	r := Recreate{Object: freshManifest(b), Unprotect: inUse && b.Spec.DeletionPolicy != v1alpha1.BrokerDelete}
 	r.Discard = len(Terminating(s.Claims)) > 0
 	r.RetainClaims = mayBeShared && !r.Discard && b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete
+	if r.Discard && s.SharedUnknown {
+		r.Unblock = unblockAdvice(b, Terminating(s.Claims))
+	}
 	var pods []string
 	for _, p := range d.Brokers {
 		pods = append(pods, p.Pod)
@@ -70,6 +78,18 @@ func PlanRecreate(s *Snapshot) (Recreate, error) {
 		r.Phrase += fmt.Sprintf(" and %d of other namespaces", len(s.Shared))
 	}
 	return r, nil
+}
+
+// unblockAdvice returns the commands that let a deletion continue. Other namespaces' objects do not block it if the PVCs
+// are retained, and a terminating PVC does not block it once its pod is terminating.
+func unblockAdvice(b *v1alpha1.FelixBroker, terminating []corev1.PersistentVolumeClaim) string {
+	var pods []string
+	for i := range terminating {
+		pods = append(pods, strings.TrimPrefix(terminating[i].Name, desired.DataClaim+"-"))
+	}
+	return fmt.Sprintf(`to continue, run: kubectl patch felixbroker %[1]s -n %[2]s --type merge -p '{"spec":{"storage":{"whenDeleted":"Retain"}}}'; `+
+		"then give up the terminating PVCs, with any records of other namespaces: kubectl delete pod %[3]s -n %[2]s --ignore-not-found --wait=false",
+		b.Name, b.Namespace, strings.Join(pods, " "))
 }
 
 // dataLosses lists the streams and caches whose contents are lost with the cluster.
