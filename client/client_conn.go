@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/client/internal/dialer"
 	"felix.dev/felix/client/internal/eventstream"
 	"felix.dev/felix/client/internal/framebuf"
 	"felix.dev/felix/client/internal/pool"
@@ -65,14 +66,23 @@ func (c *Client) serveConn(cn *conn) {
 	c.dials.redial.Store(int64(cn.redialTimeout(time.Now())))
 }
 
+func (c *Client) onClosedPort(addr string) dialer.OnClosedPort {
+	switch {
+	case c.pool.FailsFast(addr) || c.dials.patient():
+		return dialer.FailDial
+	case c.pool.OnlyBroker(addr):
+		return dialer.KeepDialing
+	}
+	return dialer.DialNext
+}
+
 // newConn connects to ip, the resolved form of addr, and authenticates. The learned flag is set if addr came from the
 // cluster instead of Config.Addrs.
 func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*conn, error) {
 	timeout := c.dialTimeout()
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %v", timeout))
 	defer cancel()
-	checkPort := c.pool.FailsFast(addr) || c.dials.patient()
-	link, err := c.dialer.Dial(ctx, addr, ip, c.tls.config(serverName(c.cfg.ServerName, addr, learned)), checkPort)
+	link, err := c.dialer.Dial(ctx, addr, ip, c.tls.config(serverName(c.cfg.ServerName, addr, learned)), c.onClosedPort(addr))
 	if err != nil {
 		c.dials.recordFailure(ctx, err)
 		return nil, causeOf(ctx, err)

@@ -76,6 +76,24 @@ func TestDialFailsFastOnlyIfTheBrokerIsNotStarting(t *testing.T) {
 	}
 }
 
+func TestDialMovesOnFromAClosedPort(t *testing.T) {
+	t.Parallel()
+	for _, transport := range []Transport{TransportQUIC, TransportAuto, TransportPreferTCP} {
+		t.Run(string(transport), func(t *testing.T) {
+			t.Parallel()
+			brokers, _ := cluster(t, fakebroker.Hooks{}, fakebroker.Hooks{})
+			brokers[0].Kill()
+			cfg := configFor(brokers...)
+			cfg.Transport, cfg.DialTimeout, cfg.DialStagger = transport, time.Hour, time.Hour
+			c, err := Dial(testContext(t), cfg)
+			if err != nil {
+				t.Fatalf("dial with a dead first address: got %v, want a connection to the second", err)
+			}
+			testkit.Must(t, c.Close())
+		})
+	}
+}
+
 func TestSubscriberDetectsDeadBrokerWithoutKeepAlive(t *testing.T) {
 	t.Parallel()
 	brokers, store := cluster(t, fakebroker.Hooks{}, fakebroker.Hooks{})

@@ -65,11 +65,12 @@ func New(cfg *Config) *Dialer {
 	return &Dialer{transport: cfg.Transport, quic: QUICConfig(cfg), tcp: tcpConfig(cfg), peers: cfg.Peers, network: cfg.Network, log: cfg.Log}
 }
 
-// Dial connects to ip, a resolved form of addr. If checkPort is set, a QUIC handshake fails as soon as the port is found
-// closed.
-func (d *Dialer) Dial(ctx context.Context, addr, ip string, conf *tls.Config, checkPort bool) (transport.Conn, error) {
+// Dial connects to ip, a resolved form of addr.
+func (d *Dialer) Dial(ctx context.Context, addr, ip string, conf *tls.Config, onClosed OnClosedPort) (transport.Conn, error) {
 	// A stopped broker that served TCP must fail the dial. Otherwise, QUIC would reach the broker first when it returns.
-	checkPort = checkPort || d.winners.get(addr, time.Now()) == transportTCP
+	if d.winners.get(addr, time.Now()) == transportTCP {
+		onClosed = FailDial
+	}
 	return d.choose(ctx, addr, func(ctx context.Context, name string) (transport.Conn, error) {
 		conf := conf
 		if name != d.preferred() {
@@ -79,9 +80,9 @@ func (d *Dialer) Dial(ctx context.Context, addr, ip string, conf *tls.Config, ch
 		if name == transportTCP {
 			return d.dialTCP(ctx, ip, conf)
 		}
-		if checkPort {
+		if onClosed != KeepDialing {
 			var stop func()
-			ctx, stop = whilePortOpen(ctx, d.network, ip)
+			ctx, stop = watchPort(ctx, d.network, ip, onClosed)
 			defer stop()
 		}
 		return d.dialQUIC(ctx, ip, conf)

@@ -43,8 +43,21 @@ func PortClosed(ctx context.Context, from network.Host, addr string) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// whilePortOpen returns a context that is cancelled when addr's port is found closed. stop waits for the checks to end.
-func whilePortOpen(parent context.Context, from network.Host, addr string) (_ context.Context, stop func()) {
+// OnClosedPort selects what a QUIC handshake does if the broker's port is closed.
+type OnClosedPort int
+
+const (
+	// KeepDialing does not check the port. The handshake succeeds if the broker starts in time.
+	KeepDialing OnClosedPort = iota
+	// DialNext continues the handshake too, but lets the caller's Race start its next attempt.
+	DialNext
+	// FailDial ends the handshake.
+	FailDial
+)
+
+// watchPort returns a context for a handshake, and takes the action once addr's port is found closed. stop waits for
+// the checks to end.
+func watchPort(parent context.Context, from network.Host, addr string, action OnClosedPort) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	var checking sync.WaitGroup
 	checking.Go(func() {
@@ -53,8 +66,13 @@ func whilePortOpen(parent context.Context, from network.Host, addr string) (_ co
 				return
 			}
 			if PortClosed(ctx, from, addr) {
-				cancel(errPortClosed)
+				break
 			}
+		}
+		if action == FailDial {
+			cancel(errPortClosed)
+		} else {
+			yield(ctx)
 		}
 	})
 	return ctx, func() {

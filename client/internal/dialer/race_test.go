@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"felix.dev/felix/internal/base/sleep"
 )
 
 func TestRaceDial(t *testing.T) {
@@ -84,4 +86,47 @@ func TestRaceDialCancelled(t *testing.T) {
 			t.Errorf("got error %v, want %v", err, context.DeadlineExceeded)
 		}
 	})
+}
+
+// Each of two addresses has a nested race of two attempts. The second address connects in 10 s.
+func TestRaceYield(t *testing.T) {
+	type attempt struct {
+		yields, fails bool
+		connectsAfter time.Duration
+	}
+	const stagger = time.Minute
+	closed, refused, silent := attempt{yields: true, connectsAfter: time.Hour}, attempt{fails: true}, attempt{connectsAfter: time.Hour}
+	for name, tc := range map[string]struct {
+		first [2]attempt
+		want  string
+		took  time.Duration
+	}{
+		"closed, then refused":   {[2]attempt{closed, refused}, "second", 10 * time.Second},
+		"refused, then closed":   {[2]attempt{refused, closed}, "second", 10 * time.Second},
+		"closed, then silent":    {[2]attempt{closed, silent}, "second", stagger + 10*time.Second},
+		"closed, then slow":      {[2]attempt{closed, {connectsAfter: 20 * time.Second}}, "first", 20 * time.Second},
+		"closed while it starts": {[2]attempt{{yields: true, connectsAfter: time.Second}, refused}, "first", time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				attempts := map[string]attempt{"first a": tc.first[0], "first b": tc.first[1], "second a": {connectsAfter: 10 * time.Second}, "second b": refused}
+				began := time.Now()
+				got, err := Race(t.Context(), []string{"first", "second"}, stagger, func(ctx context.Context, addr string) (string, error) {
+					return Race(ctx, []string{addr + " a", addr + " b"}, stagger, func(ctx context.Context, name string) (string, error) {
+						a := attempts[name]
+						if a.fails {
+							return "", errors.New("refused")
+						}
+						if a.yields {
+							yield(ctx)
+						}
+						return addr, sleep.For(ctx, a.connectsAfter)
+					}, isFinal, func(string) {})
+				}, isFinal, func(string) {})
+				if took := time.Since(began); err != nil || got != tc.want || took != tc.took {
+					t.Errorf("race: got %q and error %v after %v, want %q after %v", got, err, took, tc.want, tc.took)
+				}
+			})
+		})
+	}
 }
