@@ -3,15 +3,18 @@ package clients
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -73,6 +76,48 @@ func TestPartitionsTakeTurnsAtTheTenantLimit(t *testing.T) {
 		call[*kmsg.FetchResponse](c, req)
 		equal(t, "simulated round trips to leaders in a continued fetch", int(time.Since(began)/(20*time.Millisecond)), 0)
 	}, func(cfg *broker.Config) { cfg.TenantLimits.Default.Subscriptions = 2 })
+}
+
+// After service.MaxReaderWait, the remaining turns share the time that is left to locate their shards.
+func TestLeaderChangeDoesNotFailTheLaterTurnsOfAFetch(t *testing.T) {
+	const turns = 40
+	simulateKafka(t, 3, func(t *testing.T, f *kafkaFixture) {
+		f.createStream("orders", turns)
+		f.createStream("far", 3*turns, func(s *admin.StreamSpec) { s.Durability = "Memory" })
+		f.AwaitInSync()
+		f.transferOrders(f.Node("n1"))
+		far, err := f.Node("n1").Admin().Stream(t.Context(), topicName("far"))
+		testkit.Must(t, err)
+
+		// Each turn opens a local partition, and then one behind a slow link.
+		req := fetchRequest("orders", 0, service.MaxReaderWait)
+		req.Topics = nil
+		add := func(topic string, partition int) {
+			req.Topics = append(req.Topics, wideFetch(topic, 1).Topics[0])
+			req.Topics[len(req.Topics)-1].Partitions[0].Partition = int32(partition)
+		}
+		for i, shard := range far.Shards {
+			if turn := len(req.Topics) / 2; shard.Owner == "n3" && turn < turns {
+				add("orders", turn)
+				add("far", i)
+			}
+		}
+		c := f.login("n1", f.Token)
+		f.Net.Delay("n1", "n3", 150*time.Millisecond, 0)
+		c.send(req)
+		time.Sleep(service.MaxReaderWait)
+		f.transferOrders(f.Node("n2"))
+
+		var codes []int16
+		for _, topic := range receive[*kmsg.FetchResponse](c, req).Topics {
+			codes = append(codes, topic.Partitions[0].ErrorCode)
+		}
+		moved := slices.Index(codes, kerr.NotLeaderForPartition.Code)
+		if moved < 0 || moved%2 != 0 || moved+4 > len(codes) {
+			t.Fatalf("fetch during a leader change: got error codes %v, want the first error at a local partition before the last turn", codes)
+		}
+		equal(t, "error codes of the turn after the leader change", [2]int16(codes[moved+2:]), [2]int16{})
+	}, withOneGroup, func(cfg *broker.Config) { cfg.TenantLimits.Default.Subscriptions = 2 })
 }
 
 func TestFullResponseReadsNoFurtherPartitions(t *testing.T) {

@@ -305,7 +305,9 @@ func (f *fetch) collect(ctx context.Context) (full, failed bool) {
 // followLeader continues with a partition whose leader has changed during the fetch. If the client can reach the new leader, it
 // fails as soon as Metadata can name that leader.
 func (f *fetch) followLeader(ctx context.Context, p *fetchedPartition) error {
-	if err := f.attachAfterElection(f.c.locating.get(f.c.ctx, locateTimeout), p.reader, int64(p.next)); err != nil {
+	locating, cancel := context.WithTimeout(f.c.ctx, locateTimeout) // renewing conn.locating would cancel the context of open
+	defer cancel()
+	if err := f.attachAfterElection(locating, p.reader, int64(p.next)); err != nil {
 		return err
 	}
 	return f.collectPartition(ctx, p)
