@@ -66,13 +66,15 @@ func (f *backfill) run(ctx context.Context) error {
 }
 
 func (f *backfill) tryPeers(ctx context.Context, nodes []string) error {
-	err, confirmed := errNoRecords, 0
+	var failures sourcesError
+	confirmed := 0
 	for _, node := range nodes {
-		if err = f.completeFrom(ctx, node); err == nil {
+		err := f.completeFrom(ctx, node)
+		if err == nil {
 			f.s.g.preferSource(node)
 			return nil
 		}
-		err = fmt.Errorf("from %s: %w", node, err)
+		failures.add(fmt.Errorf("from %s: %w", node, err))
 		if ctx.Err() != nil || f.s.dropped.Load() {
 			break
 		}
@@ -85,6 +87,7 @@ func (f *backfill) tryPeers(ctx context.Context, nodes []string) error {
 			}
 		}
 	}
+	err := failures.or(errNoRecords)
 	if confirmed > 0 {
 		err = fmt.Errorf("%w, and too few replicas can supply the records: %w", errNoSpaceForCopy, err)
 	}

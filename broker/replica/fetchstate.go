@@ -96,22 +96,24 @@ func LoadOwnedState(ctx context.Context, c net.Conn, key ShardKey, memory shards
 
 // fetchCheckpoint fetches the shard's checkpoint from the first peer that can supply it. The result is at least as
 // recent as the checkpoint in the least parameter.
-func (s *shard) fetchCheckpoint(ctx context.Context, sender string, least checkpoint) (c checkpoint, err error) {
+func (s *shard) fetchCheckpoint(ctx context.Context, sender string, least checkpoint) (checkpoint, error) {
 	if s.streamDeleted() { // possibly no peer has the state; see backfill.run
 		return least.untilDropped(), nil
 	}
-	err = errStateLost
+	var failures sourcesError
 	for _, node := range s.g.sources(sender) {
-		if c, err = s.checkpointFrom(ctx, node, least); err == nil {
+		c, err := s.checkpointFrom(ctx, node, least)
+		if err == nil {
 			s.g.preferSource(node)
 			return c, nil
 		}
 		s.StateMemory().CancelLoad()
-		if err = fmt.Errorf("fetch state from %s: %w", node, err); statemem.NotLoaded(err) {
+		failures.add(fmt.Errorf("fetch state from %s: %w", node, err))
+		if statemem.NotLoaded(err) {
 			break
 		}
 	}
-	return c, err
+	return checkpoint{}, failures.or(errStateLost)
 }
 
 func (s *shard) checkpointFrom(ctx context.Context, node string, least checkpoint) (checkpoint, error) {

@@ -2,10 +2,14 @@ package replica
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"unicode/utf8"
 
 	"felix.dev/felix/broker/vfs/faultfs"
 	"felix.dev/felix/internal/testkit"
@@ -73,4 +77,55 @@ func TestRepairsWaitForAnUnreachablePeerOnce(t *testing.T) {
 		}
 		b.checkReplicasEqual(keys...)
 	})
+}
+
+func TestFailedInstallNamesEachPeersCause(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		stateful bool
+		peers    int
+		detail   string
+		want     []string
+	}{
+		"records":     {false, 2, "", []string{"from p0: p0 is down", "from p1: p1 is down"}},
+		"state":       {true, 2, "", []string{"from p0: p0 is down", "from p1: p1 is down"}},
+		"long causes": {false, 2, strings.Repeat("é", 5000), []string{"from p0: p0 is down", "from p1: p1 is down"}},
+		"many peers":  {false, 99, strings.Repeat("é", 5000), []string{"from p1: p1 is down", "and 92 more"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				b := newFixture(t, 3, func(c *Config) {
+					c.Peers = func() (nodes []string) {
+						for i := range tt.peers {
+							nodes = append(nodes, fmt.Sprint("p", i))
+						}
+						return nodes
+					}
+					c.Dial = func(_ context.Context, node string) (net.Conn, error) {
+						return nil, errors.New(node + " is down" + tt.detail)
+					}
+				})
+				a, f := b.lead(0), b.nodes[2]
+				f.pause(true)
+				key := b.openShard(a, 0, Opening{})
+				a.mustPublish(key, "x")
+				if tt.stateful {
+					a.increment(key, true)
+				}
+				b.settle(a, b.nodes[1])
+				a.snapshot()
+
+				const maxBytes = 4096
+				got := fmt.Sprint(f.install(a))
+				if len(got) > maxBytes || !utf8.ValidString(got) {
+					t.Fatalf("install: got an error of %d bytes, want valid UTF-8 of at most %d", len(got), maxBytes)
+				}
+				for _, want := range tt.want {
+					if !strings.Contains(got, want) {
+						t.Errorf("install: got %q, want it to contain %q", got, want)
+					}
+				}
+			})
+		})
+	}
 }
