@@ -46,6 +46,7 @@ type Clock struct {
 	cfg       Config
 	origin    time.Time // the instant from which elapsed time is measured
 	monotonic bool      // cfg.Host provides monotonic readings, and origin is one of its results
+	opened    *snapshot // the state at the end of Open; nil if the clock is trusted
 	current   atomic.Pointer[snapshot]
 
 	mu    sync.Mutex // guards peers, and serializes replacing current
@@ -71,6 +72,11 @@ func (s *snapshot) sleptSince(total time.Duration) time.Duration {
 		return more
 	}
 	return 0
+}
+
+// steppedSince reports whether the time has changed by more than Tolerance since an earlier snapshot, apart from elapsing.
+func (s *snapshot) steppedSince(earlier *snapshot) bool {
+	return !agree(s.Time, earlier.Time.Add(s.at-earlier.at))
 }
 
 type peer struct {
@@ -104,7 +110,8 @@ func Open(cfg Config) *Clock {
 	}
 	c.current.Store(&snapshot{state: s, lastSlept: slept})
 	c.update(nil)
-	if gap := c.current.Load().Gap; gap > 0 {
+	c.opened = c.current.Load()
+	if gap := c.opened.Gap; gap > 0 {
 		cfg.Log.Warn("the clock shows a long downtime; expiry of older data is delayed in case the clock is wrong", "downtime", gap.Round(time.Second))
 	}
 	return c
@@ -186,11 +193,14 @@ func (r *Reading) Describe() string {
 
 // BeginServing must be called before the clock timestamps records. From then on, the clock records its steps.
 //
-// If the host's clock is wrong, BeginServing stores the correction at once. A broker that restarted without it would trust
-// its host, and too few peers may be running to outvote it.
+// If the host's clock or the stored time is wrong, BeginServing stores the correction at once. A broker that restarted
+// without it would use the wrong time again, and too few peers may be running to outvote it.
 func (c *Clock) BeginServing() {
+	if c.cfg.Trusted {
+		return
+	}
 	c.update(func(s *snapshot) { s.serving = true })
-	if c.current.Load().problem.WrongHost() {
+	if s := c.current.Load(); s.problem.WrongHost() || s.steppedSince(c.opened) {
 		c.saveIfDue()
 	}
 }

@@ -444,3 +444,29 @@ func TestCorrectionIsStoredBeforeServing(t *testing.T) {
 		}
 	})
 }
+
+// The stored time is wrong too if the broker ran alone on a fast host, whose clock was then corrected.
+func TestCorrectionOfTheStoredTimeIsStoredBeforeServing(t *testing.T) {
+	simulate(t, []time.Duration{0, 0, 0, 0}, func(t *testing.T, c testCluster) {
+		b := c[0]
+		b.disk, b.skew = faultfs.New(2), week
+		cfg := b.cfg
+		cfg.FS = b.disk
+		Open(cfg).saveIfDue()
+
+		b.skew = 0
+		b.Clock = Open(cfg)
+		b.SetPeers([]string{"n1", "n2", "n3"})
+		for _, other := range c[1:] {
+			b.Observe(other.name, new(other.Reading()), 0)
+		}
+		b.BeginServing()
+		b.want(t, "", 0, 0)
+
+		c[2].down, c[3].down = true, true
+		c.start(c[:2]...)
+		if got := time.Until(b.Now()); got != 0 {
+			t.Errorf("time after a restart of two brokers: got an error of %v, want 0", got)
+		}
+	})
+}

@@ -75,6 +75,6 @@ func (s *snapshot) needsSaveSince(saved *snapshot) bool {
 	if s.JumpAge > 0 || s.Gap > 0 {
 		every = uncertainSaveInterval
 	}
-	return elapsed >= every || !agree(s.Time, saved.Time.Add(elapsed)) || (s.Offset-saved.Offset).Abs() > Tolerance || s.Gap != saved.Gap ||
+	return elapsed >= every || s.steppedSince(saved) || (s.Offset-saved.Offset).Abs() > Tolerance || s.Gap != saved.Gap ||
 		!slices.Equal(s.Steps, saved.Steps) || !maps.EqualFunc(s.PeerSteps, saved.PeerSteps, slices.Equal)
 }
