@@ -28,8 +28,8 @@ daemon() { # NAME COMMAND...
 	shift
 	! running "$name" || return 0
 	# Do not inherit the lock or the caller's pipe, which would then stay open until the cluster stops.
-	# Fewer collections leave more CPU time for the pods, which do not inherit GOGC.
-	GOGC=300 setsid "$@" </dev/null >>"$dir/log/$name.log" 2>&1 8>&- 9>&- &
+	# Fewer collections and no spinning threads leave more CPU time for the pods, which inherit neither variable.
+	GOGC=300 GOMAXPROCS=1 setsid "$@" </dev/null >>"$dir/log/$name.log" 2>&1 8>&- 9>&- &
 	pid=$!
 	echo "$pid $(began "$pid")" >"$dir/run/$name.pid"
 }
