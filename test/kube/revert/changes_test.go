@@ -53,7 +53,7 @@ func changesOf(t *testing.T, kind string, specs ...string) (out []change) {
 		}
 		return to
 	}
-	for i := range len(mutable) / 2 {
+	for i := range len(mutable) / testkit.Cases(8, 2) {
 		a := withSeveralEdits(bases[i%len(bases)])
 		out = append(out, change{a, withSeveralEdits(a)})
 	}
