@@ -9,13 +9,14 @@ cd "$(dirname "$0")/.."
 
 flags=(-vet=off) # `make verify` runs every vet check
 # Tests also wait, so it takes more packages than CPUs to keep the host busy. Many more starve the clusters on slow CPUs.
-flags+=(-p $(($(getconf _NPROCESSORS_ONLN) * 2)))
+cpus=$(getconf _NPROCESSORS_ONLN)
+flags+=(-p $((cpus * 2)) -parallel "$cpus") # the defaults follow GOMAXPROCS, which CI lowers
 if [ "${RACE:-1}" = 1 ]; then
 	if hack/need.sh cc; then
 		# The timers of a synctest bubble share one context of the race detector, which crashes if two threads use it at
 		# once (golang/go#78156). One thread prevents that. The detector still finds races, because it checks for
 		# synchronization and not for overlap in time.
-		flags+=(-race -cpu 1 -parallel "$(getconf _NPROCESSORS_ONLN)")
+		flags+=(-race -cpu 1)
 		# By default every race-enabled process sleeps for a second before it exits. The race runtime also clears the shadow
 		# memory of allocations above a size threshold with mmap, whose page faults cost more than memset.
 		export CGO_ENABLED=1 GORACE=${GORACE:-atexit_sleep_ms=0 clear_shadow_mmap_threshold=$((64 << 20))}

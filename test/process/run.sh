@@ -21,6 +21,7 @@ case $SUITE in
 chaos)
 	hack/need.sh postgres
 	hack/need.sh prometheus
+	unset GOMAXPROCS # these brokers run on every CPU, in CI too
 	[ -z "${CHAOS_FOR:-}" ] || : "${CHAOS_TIMEOUT:=120m}"
 	export TEST_FORMAT=${TEST_FORMAT:-testname}
 	set -- -timeout "${CHAOS_TIMEOUT:-15m}" "$@"

@@ -83,7 +83,10 @@ func program(ctx context.Context, stdin, name string, args ...string) (string, e
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Env = []string{"HOME=" + testEnv.home, "PATH=" + os.Getenv("PATH"), "KUBECONFIG=" + testEnv.kubeconfig, "GOGC=" + os.Getenv("GOGC")}
+	cmd.Env = []string{"HOME=" + testEnv.home, "KUBECONFIG=" + testEnv.kubeconfig}
+	for _, inherited := range []string{"PATH", "GOGC", "GOMAXPROCS"} {
+		cmd.Env = append(cmd.Env, inherited+"="+os.Getenv(inherited))
+	}
 	var out, problems bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &problems
 	if err := cmd.Run(); err != nil {

@@ -109,7 +109,7 @@ func (d *deployment) felix(t *testing.T, with *build, args ...string) string {
 
 // commandSlots limits the commands that run at once. Each test starts one for every fixture, so without a limit, tests
 // could not overlap their waits without starving the brokers of CPU time.
-var commandSlots = make(chan struct{}, 4*runtime.GOMAXPROCS(0))
+var commandSlots = make(chan struct{}, 4*runtime.NumCPU())
 
 // run runs a command that ends without the help of another one, and returns its standard output.
 func run(t *testing.T, cli proc.Runner, with *build, args ...string) string {

@@ -6,7 +6,7 @@ set -euo pipefail
 
 make bin/felix
 hack/need.sh postgres
-export RACE=0
+export RACE=0 GOGC=${GOGC:-400} # as in `make test`
 case $SUITE in
 compat) hack/test.sh -tags compat -count=1 -parallel 6 -timeout 35m ./test/release/compat/... "$@" ;;
 clients-upgrade) hack/test.sh -tags compat,conformance -count=1 -timeout 28m -run PublishedClients ./test/release/compat "$@" ;;
