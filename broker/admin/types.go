@@ -285,6 +285,12 @@ type Shard struct {
 	Note string `json:"note,omitempty"`
 }
 
+// Unreported reports whether the shard's offsets and sizes are unknown. They are then 0. A shard with an error can
+// still have figures, as when its disk is full or only a follower has failed.
+func (s Shard) Unreported() bool {
+	return s.Error != "" && s.NextOffset == 0 && s.Reason != ReasonFollowerFault
+}
+
 // ReasonShardLost is the Reason of a Shard whose only copy is lost.
 const ReasonShardLost = "lost"
 

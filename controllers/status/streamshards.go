@@ -45,14 +45,9 @@ func setShardStatus(out *v1alpha1.FelixStreamStatus, s *admin.Stream) {
 	}
 	out.ShardSummary = &summary
 	out.Bytes = resource.NewQuantity(bytes, resource.BinarySI)
-	if slices.ContainsFunc(s.Shards, isUnreported) {
+	if slices.ContainsFunc(s.Shards, admin.Shard.Unreported) {
 		out.Bytes = nil // a smaller sum would suggest data loss
 	}
-}
-
-// isUnreported reports whether a shard's offsets and sizes are unknown. The admin API returns them as 0.
-func isUnreported(k admin.Shard) bool {
-	return k.Error != "" && k.NextOffset == 0 && k.Reason != admin.ReasonFollowerFault
 }
 
 // SameButNumbers reports whether two statuses differ only in offsets and byte counts. Those numbers change with every

@@ -101,7 +101,7 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	shards := term.NewTable(">SHARD", "?GROUP", "?LEADER", "?OWNER", ">OLDEST", ">NEXT", ">RECORDS", ">LOG", ">TAIL", ">SUBSCRIBERS", "?COMPACTION", "?PROBLEM")
 	for _, sh := range s.Shards {
 		figures := []any{sh.OldestOffset, sh.NextOffset, retainedOffsets(&sh), term.Bytes(max(sh.LogBytes, 0)), term.Bytes(max(sh.TailBytes, 0))}
-		if clusterops.Unreported(sh) {
+		if sh.Unreported() {
 			figures = []any{"-", "-", clusterops.Unknown, clusterops.Unknown, clusterops.Unknown}
 		}
 		row := append([]any{sh.Shard, groupOf(&sh), sh.Leader, ownerOf(&sh)}, figures...)
