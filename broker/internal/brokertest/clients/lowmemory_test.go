@@ -166,8 +166,10 @@ func TestMergedHistoriesStayWithinTheirConnectionsLimit(t *testing.T) {
 					readers.Go(func() { wantKeyHistory(t, events, records) })
 				}
 				time.Sleep(2 * time.Second)
-				if used := budget.Used(memory.Egress); used > 4<<20 {
-					t.Errorf("one connection has reserved %d bytes", used)
+				// The egress total also has the buffers of blocked writes, whose number depends on the order of the responses.
+				const connectionLimit, writeBuffers = 4 << 20, 1 << 20
+				if used := budget.Used(memory.Egress); used > connectionLimit+writeBuffers {
+					t.Errorf("egress memory of one connection: got %d bytes, want at most %d", used, connectionLimit+writeBuffers)
 				}
 				wantKeyHistory(t, openKeyHistory(brokertest.DialWebSocket(t, s.c, s.at, brokertest.HTTPTransport(t, s.c).DialContext), "k", 1<<30), records)
 				link.lifted.Store(true)
