@@ -78,7 +78,7 @@ func TestDialFailsFastOnlyIfTheBrokerIsNotStarting(t *testing.T) {
 
 func TestDialMovesOnFromAClosedPort(t *testing.T) {
 	t.Parallel()
-	for _, transport := range []Transport{TransportQUIC, TransportAuto, TransportPreferTCP} {
+	for _, transport := range []Transport{Transport(testkit.Transport()), TransportAuto, TransportPreferTCP} {
 		t.Run(string(transport), func(t *testing.T) {
 			t.Parallel()
 			brokers, _ := cluster(t, fakebroker.Hooks{}, fakebroker.Hooks{})
