@@ -25,9 +25,10 @@ import (
 // The load grows thirtyfold and falls again. The pool scales up and down without flapping, and each step has an event.
 // The clients spread over the new relays, and again after a rolling restart. No subscriber misses or repeats a record.
 // The pool is then scaled externally.
+//
+// The test is not parallel, because its peak load needs both cores of a slow host.
 func TestAutoscaling(t *testing.T) {
 	long(t)
-	t.Parallel() // the only parallel test that uses the shared brokers
 	b := shared(t)
 	const few, many = 50, 1500
 	const perConnection = 5 // equal for all clients, because relays level their connections
