@@ -70,11 +70,14 @@ func (c *Clock) saveIfDue() {
 	}
 }
 
+// needsSaveSince reports whether the file, which contains saved, is outdated.
 func (s *snapshot) needsSaveSince(saved *snapshot) bool {
-	every, elapsed := saveInterval, s.at-saved.at
+	interval := saveInterval
 	if s.JumpAge > 0 || s.Gap > 0 {
-		every = uncertainSaveInterval
+		interval = uncertainSaveInterval
 	}
-	return elapsed >= every || s.steppedSince(saved) || (s.Offset-saved.Offset).Abs() > Tolerance || s.Gap != saved.Gap ||
-		!slices.Equal(s.Steps, saved.Steps) || !maps.EqualFunc(s.PeerSteps, saved.PeerSteps, slices.Equal)
+	isDue := s.at-saved.at >= interval
+	timeChanged := s.steppedSince(saved) || (s.Offset-saved.Offset).Abs() > Tolerance || s.Gap != saved.Gap
+	stepsChanged := !slices.Equal(s.Steps, saved.Steps) || !maps.EqualFunc(s.PeerSteps, saved.PeerSteps, slices.Equal)
+	return isDue || timeChanged || stepsChanged
 }
