@@ -148,7 +148,7 @@ func (p *plan) addNATSFanout(s settings, w workload, targets ...target) {
 	commands = slices.Insert(commands, 1, s.peerCommand(nats, append([]string{"fanout"}, w.flags()...)...))
 	commands = append(commands, s.peerCommand(bareQUIC, append([]string{"quic-fanout"}, w.flags()...)...))
 	p.addBareQUICCell(name, label, targets[0].metricSpec)
-	p.groups = append(p.groups, group{name: name, firstRoundOnly: w.rate == 1, commands: commands})
+	p.addGroup(name, commands...)
 }
 
 // Felix over QUIC should reach these ratios to bare quic-go.
