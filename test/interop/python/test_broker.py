@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import os
+import pickle
 import signal
 import subprocess
 import sys
@@ -10,6 +11,7 @@ import threading
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from dataclasses import FrozenInstanceError
 from datetime import UTC, datetime
 
 import felix_streams as felix
@@ -52,6 +54,19 @@ def test_records_keep_their_keys_headers_and_bytes(name):
     assert records[1].headers == (("n", b"v"),)
     assert (records[0].shard, records[0].offset) == (receipt.shard, receipt.offset)
     assert abs((datetime.now(UTC) - records[0].time).total_seconds()) < PATIENCE
+
+
+def test_a_received_record_is_like_a_constructed_one(name):
+    with felix.Client() as client:
+        stream = client.stream(name)
+        receipt = stream.publish("a", key="k")
+        [received] = history(stream, start="earliest")
+    constructed = felix.Record("k", b"a", (), False, receipt.shard, receipt.offset, received.time)
+    assert received == constructed
+    assert hash(received) == hash(constructed)
+    assert pickle.loads(pickle.dumps(received)) == constructed
+    with pytest.raises(FrozenInstanceError):
+        received.key = "other"
 
 
 async def test_an_id_is_stored_once_alone_or_in_a_batch(name):

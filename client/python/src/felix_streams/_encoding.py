@@ -53,17 +53,34 @@ def split_name(name: str) -> tuple[str, str]:
     return (parts[0], parts[1]) if len(parts) == 2 else ("default", name)
 
 
+class _RecordBuilder:
+    """A mutable object with the layout of Record.
+
+    The constructor of a frozen dataclass calls object.__setattr__ for each field, which costs as much as parsing the
+    record's JSON. It is cheaper to assign the fields of a builder, and then to change its class.
+    """
+
+    __slots__ = Record.__slots__
+
+
 def decode_record(body: dict[str, Any]) -> Record:
     """Converts a record's JSON form, in which each field is either text or base64."""
     key = body.get("key")
     if key is None and "key_base64" in body:
         key = key_text(b64decode(body["key_base64"]))
     text = body.get("payload")
-    payload = b64decode(body.get("payload_base64", "")) if text is None else text.encode()
-    headers = tuple(map(_decode_header, body["headers"])) if "headers" in body else ()
-    tombstone = key is not None and body.get("null", False)
-    time = datetime.fromisoformat(body["time"]) if "time" in body else None
-    return Record(key, payload, headers, tombstone, body["shard"], body["offset"], time)
+
+    builder: Any = _RecordBuilder()
+    builder.key = key
+    builder.payload = b64decode(body.get("payload_base64", "")) if text is None else text.encode()
+    builder.headers = tuple(map(_decode_header, body["headers"])) if "headers" in body else ()
+    builder.tombstone = key is not None and body.get("null", False)
+    builder.shard = body["shard"]
+    builder.offset = body["offset"]
+    builder.time = datetime.fromisoformat(body["time"]) if "time" in body else None
+    builder.__class__ = Record
+    record: Record = builder
+    return record
 
 
 def _decode_header(header: dict[str, str]) -> tuple[str, bytes]:
