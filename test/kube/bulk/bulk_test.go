@@ -122,12 +122,17 @@ func (r *bulkRun) timeOtherStream() time.Duration {
 	began, s := time.Now(), newStream(otherTeam, r.others, r.durability)
 	testkit.Must(r.b, r.client.Create(r.b.Context(), s))
 	stored := time.Since(began)
+	testkit.Retry(r.b, "the watch delivers "+s.Name, 20*time.Millisecond, func(ctx context.Context) error {
+		return r.cached.Get(ctx, client.ObjectKeyFromObject(s), &v1alpha1.FelixStream{})
+	})
+	watched := time.Since(began)
 	r.await(s, false)
 	ready := time.Since(began)
 	if ready > time.Second {
 		created, err := r.brokers.Stream(r.b.Context(), admin.Name{Tenant: otherTeam, Namespace: "default", Stream: s.Name})
 		testkit.Must(r.b, err)
-		r.b.Logf("%s: stored by the API server after %s, created on the brokers after %s, Ready after %s", s.Name, stored, created.CreatedAt.Sub(began), ready)
+		r.b.Logf("%s: stored by the API server after %s, delivered to the operator after %s, created on the brokers after %s, Ready after %s",
+			s.Name, stored, watched, created.CreatedAt.Sub(began), ready)
 	}
 	return ready
 }
