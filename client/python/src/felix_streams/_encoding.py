@@ -56,8 +56,8 @@ def split_name(name: str) -> tuple[str, str]:
 class _RecordBuilder:
     """A mutable object with the layout of Record.
 
-    The constructor of a frozen dataclass calls object.__setattr__ for each field, which costs as much as parsing the
-    record's JSON. It is cheaper to assign the fields of a builder, and then to change its class.
+    The constructor of a frozen dataclass calls object.__setattr__ for each field, which more than doubles the cost of
+    a conversion. It is cheaper to assign the fields of a builder, and then to change its class.
     """
 
     __slots__ = Record.__slots__
