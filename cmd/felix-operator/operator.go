@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"felix.dev/felix/controllers"
+	"felix.dev/felix/internal/kubewatch"
 )
 
 const leaseName = "felix-operator"
@@ -39,9 +40,14 @@ func runManager(ctx context.Context, cluster *rest.Config, o options, log *slog.
 	if err != nil {
 		return fmt.Errorf("build scheme: %w", err)
 	}
-	manager, err := ctrl.NewManager(withCheckedResponses(cluster), ctrl.Options{
+	cluster = withCheckedResponses(cluster)
+	informers := controllers.ManagerCache(o.namespaces)
+	if informers.HTTPClient, err = kubewatch.NewClient(cluster); err != nil {
+		return err
+	}
+	manager, err := ctrl.NewManager(cluster, ctrl.Options{
 		Scheme:                  scheme,
-		Cache:                   controllers.ManagerCache(o.namespaces),
+		Cache:                   informers,
 		Logger:                  bridge,
 		Metrics:                 server.Options{BindAddress: o.metricsAddr},
 		HealthProbeBindAddress:  o.healthAddr,

@@ -57,7 +57,7 @@ var allowedPackages = map[string][]string{
 	"controllers/":          controllerImports,
 	"controllers":           append([]string{"controllers/felixbroker", "controllers/felixstream"}, controllerImports...),
 	"internal/sharedbroker": {"api/v1alpha1", "controllers/desired"},
-	"cmd/felix-operator":    {"api/v1alpha1", "controllers"},
+	"cmd/felix-operator":    {"api/v1alpha1", "controllers", "internal/kubewatch"},
 	"cmd/kubectl-felix":     {"internal/cli/kubectl"},
 	// The plugin uses the operator's object names, CA and volume checks, and the public clients. It embeds felix pub and sub.
 	"internal/cli/kubectl": {

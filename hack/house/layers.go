@@ -23,7 +23,7 @@ var layers = []layer{
 	{"Programs", "Main packages, and helpers that only applications link", "cmd/ felixtest client/otelfelix client/tokens", false},
 	{"Command lines", "The commands of `felix` and `kubectl felix`, and the operations that they share", "internal/cli/", false},
 	{"Copies", "Backups and mirrors through the admin API, and reads of a stopped broker's files", "internal/copy/", false},
-	{"Operator", "Reconciles Kubernetes objects through the admin API", "controllers controllers/ internal/sharedbroker", false},
+	{"Operator", "Reconciles Kubernetes objects through the admin API", "controllers controllers/ internal/kubewatch internal/sharedbroker", false},
 	{"Wiring", "Builds a broker from a `Config`; owns start-up and shutdown", "broker", false},
 	{"Operations", "Admin operations, probes, status reports and the web console", "broker/internal/ops/ internal/streamchange", false},
 	{"Lifecycle", "Opens, changes, moves and deletes streams", "broker/internal/lifecycle/", false},

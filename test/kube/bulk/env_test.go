@@ -24,6 +24,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	ctrl "sigs.k8s.io/controller-runtime"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/config"
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
@@ -35,6 +36,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 	"felix.dev/felix/controllers/felixstream"
 	"felix.dev/felix/controllers/fleet"
+	"felix.dev/felix/internal/kubewatch"
 	"felix.dev/felix/internal/testkit"
 	"felix.dev/felix/internal/testkit/simcluster"
 )
@@ -79,8 +81,12 @@ func newTestEnv(tb testing.TB, adminAPI http.Handler) *testEnv {
 	dialer, identity := e.serve(adminAPI)
 	e.createBroker(identity)
 
+	var informers cache.Options
+	informers.HTTPClient, err = kubewatch.NewClient(rest)
+	testkit.Must(tb, err)
 	mgr, err := ctrl.NewManager(rest, ctrl.Options{
-		Scheme: scheme, Metrics: metricsserver.Options{BindAddress: "0"}, Controller: config.Controller{SkipNameValidation: new(true)},
+		Scheme: scheme, Cache: informers,
+		Metrics: metricsserver.Options{BindAddress: "0"}, Controller: config.Controller{SkipNameValidation: new(true)},
 	})
 	testkit.Must(tb, err)
 	e.cached = mgr.GetCache()

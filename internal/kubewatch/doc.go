@@ -1,0 +1,14 @@
+// Package kubewatch gives the operator's watches of FelixStreams and FelixCaches their own HTTP/1.1 connections.
+//
+// The API server's HTTP/2 code passes every 4 KiB of a response between goroutines, and a changed FelixStream is about
+// that large. While a bulk change keeps the API server's CPUs busy, each event waits for its turn among the write
+// requests. The watch then falls seconds behind, which delays the streams of every namespace. With HTTP/1.1, the watch's
+// handler writes directly to the socket.
+//
+// HTTP/1.1 has no pings that would reveal a dead connection. The API server sends a bookmark about once a minute, so a
+// watch that is silent for longer is ended, and client-go resumes it on a new connection.
+//
+// # Goroutines
+//
+// The package starts none. The client is safe for concurrent use.
+package kubewatch
