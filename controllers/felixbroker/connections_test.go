@@ -21,7 +21,8 @@ import (
 type rotationFixture struct {
 	*fixture
 
-	published time.Time
+	published    time.Time // of the team's ConfigMap
+	ownPublished time.Time // of the ConfigMap fx-ca
 }
 
 func newRotationFixture(t *testing.T) *rotationFixture {
@@ -31,18 +32,23 @@ func newRotationFixture(t *testing.T) *rotationFixture {
 	list := func(ctx context.Context, c client.WithWatch, list client.ObjectList, opts ...client.ListOption) error {
 		err := c.List(ctx, list, opts...)
 		if all, ok := list.(*corev1.ConfigMapList); ok {
-			for _, item := range all.Items {
-				for i := range item.ManagedFields {
-					item.ManagedFields[i].Time = &metav1.Time{Time: b.published}
-				}
+			for i := range all.Items {
+				setWritten(&all.Items[i], b.published)
 			}
 		}
 		return err
 	}
+	get := func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+		err := c.Get(ctx, key, o, opts...)
+		if own, ok := o.(*corev1.ConfigMap); ok && key.Name == "fx-ca" {
+			setWritten(own, b.ownPublished)
+		}
+		return err
+	}
 	// No broker runs, so only clients can delay the rotation.
-	b.fixture = newFixture(t, interceptor.Funcs{List: list}, newBroker())
+	b.fixture = newFixture(t, interceptor.Funcs{List: list, Get: get}, newBroker())
 	b.reconcile()
-	b.published = b.clock.Now()
+	b.published, b.ownPublished = b.clock.Now(), b.clock.Now()
 	b.must(b.api.Create(t.Context(), b.connection()))
 
 	usersCopy := b.connection()
@@ -57,6 +63,12 @@ func newRotationFixture(t *testing.T) *rotationFixture {
 	b.must(b.api.Update(t.Context(), is))
 	b.wantPhaseAfter(0, pki.PhaseTrustBoth)
 	return b
+}
+
+func setWritten(c *corev1.ConfigMap, at time.Time) {
+	for i := range c.ManagedFields {
+		c.ManagedFields[i].Time = &metav1.Time{Time: at}
+	}
 }
 
 func (b *rotationFixture) connection() *corev1.ConfigMap {
@@ -85,11 +97,27 @@ func TestRotationWaitsForOtherNamespacesBundles(t *testing.T) {
 	b := newRotationFixture(t)
 	b.wantPhaseAfter(2*pki.DefaultHold, pki.PhaseTrustBoth)
 	got := meta.FindStatusCondition(b.broker().Status.Conditions, v1alpha1.ConditionCertificatesValid).Message
-	if want := "ConfigMap fx.ns in these namespaces: team"; !strings.HasSuffix(got, want) {
+	if want := "these ConfigMaps: team/fx.ns"; !strings.HasSuffix(got, want) {
 		t.Errorf("CertificatesValid: got %q, want it to end in %q", got, want)
 	}
 	b.publish()
 	b.wantPhaseAfter(pki.DefaultHold-time.Second, pki.PhaseTrustBoth) // the pods have yet to reload it
+	b.wantPhaseAfter(time.Second, pki.PhaseSignNew)
+}
+
+// The operator can stop after it has stored the phase and before it has updated the ConfigMap.
+func TestRotationWaitsForItsOwnNamespacesBundle(t *testing.T) {
+	b := newRotationFixture(t)
+	var outdated, own corev1.ConfigMap
+	b.must(b.api.Get(t.Context(), client.ObjectKey{Namespace: "team", Name: "fx.ns"}, &outdated))
+	b.publish()
+	b.read("fx-ca", &own)
+	own.Data[pki.KeyBundle] = outdated.Data[pki.KeyBundle]
+	b.must(b.api.Update(t.Context(), &own))
+
+	b.wantPhaseAfter(2*pki.DefaultHold, pki.PhaseTrustBoth)
+	b.ownPublished = b.clock.Now()
+	b.wantPhaseAfter(pki.DefaultHold-time.Second, pki.PhaseTrustBoth)
 	b.wantPhaseAfter(time.Second, pki.PhaseSignNew)
 }
 
@@ -121,7 +149,7 @@ func TestRotationReportsUnwritableNamespaceAndContinues(t *testing.T) {
 			got = append(got, e)
 		}
 	}
-	if len(got) != 1 || !strings.HasSuffix(got[0], ": team") {
+	if len(got) != 1 || !strings.HasSuffix(got[0], ": team/fx.ns") {
 		t.Errorf("rotate: got the warnings %q, want one that names the namespace team", got)
 	}
 }

@@ -15,11 +15,11 @@ const (
 	copyTimeout = time.Hour
 	// copyGrace is how long the operator must have run before copyTimeout applies, because a stopped operator updates no copy.
 	copyGrace = 10 * time.Minute
-	// maxNamedCopies limits the namespaces that a message names.
+	// maxNamedCopies limits the ConfigMaps that a message names.
 	maxNamedCopies = 10
 )
 
-// BundleCopy is a ConfigMap that gives the CA bundle to the clients in another namespace.
+// BundleCopy is a ConfigMap that gives the CA bundle to the clients in its namespace.
 type BundleCopy struct {
 	Namespace, Name string
 	Bundle          []byte
@@ -34,7 +34,7 @@ func (s *caState) awaitCopies(in *Input) (waits string, warnings []Event) {
 	for _, c := range in.Copies {
 		trusted, _ := certs.Parse(c.Bundle) // an unparsable bundle lacks the CA
 		if !slices.ContainsFunc(trusted, s.next.cert.Equal) || in.Now.Sub(c.Written) < in.Hold {
-			pending = append(pending, c.Namespace)
+			pending = append(pending, c.Namespace+"/"+c.Name)
 		}
 	}
 	if len(pending) == 0 {
@@ -44,7 +44,7 @@ func (s *caState) awaitCopies(in *Input) (waits string, warnings []Event) {
 	if more := len(pending) - maxNamedCopies; more > 0 {
 		pending = append(pending[:maxNamedCopies], fmt.Sprintf("and %d more", more))
 	}
-	copies := fmt.Sprintf("ConfigMap %s in these namespaces: %s", in.Copies[0].Name, strings.Join(pending, ", "))
+	copies := "these ConfigMaps: " + strings.Join(pending, ", ")
 
 	deadline := s.phaseStart.Add(copyTimeout)
 	if earliest := in.ActiveSince.Add(copyGrace); earliest.After(deadline) {
@@ -54,5 +54,5 @@ func (s *caState) awaitCopies(in *Input) (waits string, warnings []Event) {
 		return fmt.Sprintf("waiting until %s at the latest for clients to receive the new CA from %s", deadline.UTC().Format(time.RFC3339), copies), nil
 	}
 	return "", []Event{{Reason: EventCANotPublished, Warning: true, Message: "the rotation continues, although some clients may be unable to connect; " +
-		"check the status of their FelixStreams and FelixCaches; the new CA did not arrive in time in " + copies}}
+		"check the status of the FelixBroker, FelixStreams and FelixCaches; the new CA did not arrive in time in " + copies}}
 }

@@ -16,8 +16,8 @@
 //
 // Brokers reload certificate files automatically. A phase ends when clients have had Input.Hold to reload the CA bundle
 // and every running broker reports the new files. A broker that reports no certificates is given one hour. A stopped
-// broker loads the files when it starts. TrustBoth also waits, for up to an hour, until the bundle's copies in other
-// namespaces have had the new CA for Input.Hold.
+// broker loads the files when it starts. TrustBoth also waits, for up to an hour, until the clients' copies of the
+// bundle have had the new CA for Input.Hold.
 //
 // A CA whose key is lost is rotated in the same way, with its certificate recovered from the leaf Secrets' CA bundles.
 // A CA that has expired or is not yet valid is replaced immediately, because no connection can be verified with it.

@@ -55,7 +55,7 @@ type Input struct {
 	Hold time.Duration
 	// Brokers are the brokers' status reports. The slice is nil if they are unavailable, and empty if no broker is running.
 	Brokers []admin.ClusterBroker
-	// Copies are the copies of the bundle in other namespaces. They are needed only in PhaseTrustBoth.
+	// Copies are the clients' copies of the bundle. They are needed only in PhaseTrustBoth.
 	Copies []BundleCopy
 	// ActiveSince is when this operator process began to reconcile.
 	ActiveSince time.Time
