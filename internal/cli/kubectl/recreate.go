@@ -125,10 +125,14 @@ func deleteBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, u
 		}
 	}
 	progress = "waiting for the operator to finalize the FelixBroker"
+	blocker, blocked := decide.Reported(now, v1alpha1.ConditionProgressing, v1alpha1.ReasonDeleting)
 	if unblock == "" {
+		if blocked { // the operator's message has a remedy, after which the command continues
+			progress += fmt.Sprintf("; the operator reports %q", blocker)
+		}
 		return progress, false, nil
 	}
-	if blocker, blocked := decide.Reported(now, v1alpha1.ConditionProgressing, v1alpha1.ReasonDeleting); blocked {
+	if blocked {
 		return "", false, &decide.Refusal{Reason: fmt.Sprintf("the operator reports %q", blocker), Remedy: unblock}
 	}
 	_, failing := decide.Reported(now, v1alpha1.ConditionProgressing, v1alpha1.ReasonFailed)

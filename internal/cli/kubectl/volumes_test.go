@@ -147,3 +147,25 @@ func TestRecreateExplainsDeletionThatOtherNamespacesBlock(t *testing.T) {
 		}
 	}
 }
+
+func TestRecreateShowsWhyTheOperatorBlocksTheDeletion(t *testing.T) {
+	const blocker = "deletion is blocked by streams and caches of other namespaces (team-a/events)"
+	w := newTestEnv(t)
+	w.loseBrokers(false, []int32{1, 2}, nil)
+	w.Intercept = func(_ http.ResponseWriter, _ *http.Request, permission, _ string) bool {
+		if permission != "delete felixbrokers" {
+			return false
+		}
+		b := w.broker()
+		b.DeletionTimestamp, b.Status.ObservedGeneration = new(metav1.Now()), b.Generation
+		meta.SetStatusCondition(&b.Status.Conditions, metav1.Condition{
+			Type: v1alpha1.ConditionProgressing, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonDeleting, Message: blocker,
+		})
+		w.put(b)
+		return true
+	}
+	r := w.run("recover", "--recreate", "--confirm", "lose all records of 2 streams of shop/felix", "--save", w.file("saved.yaml"), "--timeout", "2s")
+	if r.status == 0 || !strings.Contains(r.stderr, blocker) {
+		t.Errorf("recreate: got status %d and %q, want a failure with %q", r.status, r.stderr, blocker)
+	}
+}
