@@ -66,11 +66,12 @@ func (c *Client) serveConn(cn *conn) {
 	c.dials.redial.Store(int64(cn.redialTimeout(time.Now())))
 }
 
-func (c *Client) onClosedPort(addr string) dialer.OnClosedPort {
+func (c *Client) onClosedPort(addr, ip string) dialer.OnClosedPort {
+	isName := addr != ip // a name can resolve to several brokers
 	switch {
 	case c.pool.FailsFast(addr) || c.dials.patient():
 		return dialer.FailDial
-	case c.pool.OnlyBroker(addr):
+	case c.pool.OnlyBroker(addr) && !isName:
 		return dialer.KeepDialing
 	}
 	return dialer.DialNext
@@ -82,7 +83,7 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	timeout := c.dialTimeout()
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %v", timeout))
 	defer cancel()
-	link, err := c.dialer.Dial(ctx, addr, ip, c.tls.config(serverName(c.cfg.ServerName, addr, learned)), c.onClosedPort(addr))
+	link, err := c.dialer.Dial(ctx, addr, ip, c.tls.config(serverName(c.cfg.ServerName, addr, learned)), c.onClosedPort(addr, ip))
 	if err != nil {
 		c.dials.recordFailure(ctx, err)
 		return nil, causeOf(ctx, err)

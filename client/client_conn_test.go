@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strconv"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -91,6 +92,23 @@ func TestDialMovesOnFromAClosedPort(t *testing.T) {
 			}
 			testkit.Must(t, c.Close())
 		})
+	}
+}
+
+// The only configured address can be a name with an IP address for each broker.
+func TestDialMovesOnFromAClosedPortOfAName(t *testing.T) {
+	t.Parallel()
+	brokers, _ := cluster(t, fakebroker.Hooks{})
+	ip, name := brokers[0].Addr(), net.JoinHostPort("localhost", strconv.Itoa(brokers[0].Port()))
+	for addr, want := range map[string]dialer.OnClosedPort{ip: dialer.KeepDialing, name: dialer.DialNext} {
+		cfg := configFor(brokers...)
+		cfg.Addrs, cfg.DialTimeout = []string{addr}, time.Hour
+		c, err := Dial(testContext(t), cfg)
+		testkit.Must(t, err)
+		if got := c.onClosedPort(addr, ip); got != want {
+			t.Errorf("action for a closed port of %s: got %d, want %d", addr, got, want)
+		}
+		testkit.Must(t, c.Close())
 	}
 }
 
