@@ -2331,7 +2331,9 @@ components:
           type: integer
           format: uint64
     Shard:
-      description: The state of one shard.
+      description: >-
+        The state of one shard. If error is set, next_offset is 0 and reason is not follower_fault, no broker has reported
+        the shard. Its offsets, sizes and counts are then unknown, and returned as 0.
       type: object
       properties:
         shard:

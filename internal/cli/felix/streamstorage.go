@@ -10,6 +10,7 @@ import (
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/internal/cli/clusterops"
 	"felix.dev/felix/internal/text/term"
 )
 
@@ -57,8 +58,9 @@ func describeStorage(about *term.Table, s *admin.Stream) {
 		expanded += cmp.Or(s.Shards[i].ExpandedBytes, s.Shards[i].LogBytes)
 	}
 	if s.Spec.StorageCompression != "" || expanded != stored {
-		about.Row("storage compression", fmt.Sprintf("%s; %s stored, %s expanded",
-			cmp.Or(s.Spec.StorageCompression, "as published"), term.Bytes(uint64(stored)), term.Bytes(uint64(expanded))))
+		partial := clusterops.Partial(s.Shards)
+		about.Row("storage compression", fmt.Sprintf("%s; %s stored, %s expanded", cmp.Or(s.Spec.StorageCompression, "as published"),
+			clusterops.Total(uint64(stored), partial, term.Bytes), clusterops.Total(uint64(expanded), partial, term.Bytes)))
 	}
 	switch c := s.Spec.Compaction; {
 	case c.Enabled:

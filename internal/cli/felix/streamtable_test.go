@@ -79,3 +79,18 @@ func TestTablesDoNotShowUnreportedShardsAsEmpty(t *testing.T) {
 		})
 	}
 }
+
+func TestCompressedSizesDoNotShowUnreportedShardsAsEmpty(t *testing.T) {
+	healthy, unreported := admin.Shard{NextOffset: 7, LogBytes: 70, ExpandedBytes: 90}, admin.Shard{Shard: 1, Error: "down"}
+	for want, shards := range map[string][]admin.Shard{
+		"70 B stored, 90 B expanded":       {healthy},
+		"70 B+ stored, 90 B+ expanded":     {healthy, unreported},
+		"unknown stored, unknown expanded": {unreported},
+	} {
+		var got bytes.Buffer
+		err := describeStream(&got, admin.Stream{Spec: admin.StreamSpec{StorageCompression: "zstd"}, Shards: shards})
+		if err != nil || !strings.Contains(got.String(), want) {
+			t.Errorf("stream describe: got %q and error %v, want %q in it", got.String(), err, want)
+		}
+	}
+}

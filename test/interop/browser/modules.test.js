@@ -51,6 +51,9 @@ test("storage figures sum the shards and show the worst state of compaction", ()
     { log_bytes: 10, compaction: { state: "stalled", pending_bytes: 2 } },
   ];
   assert.deepEqual(storageFigures(shards), { "Expanded size": "60 B", Compaction: "stalled", "Not yet compacted": "3 B" });
+  const unreported = { next_offset: 0n, log_bytes: 0, error: "down" };
+  const partial = { "Expanded size": "60 B (partial)", Compaction: "stalled", "Not yet compacted": "3 B (partial)" };
+  assert.deepEqual(storageFigures([...shards, unreported]), partial);
 });
 
 test("totals do not count an unreported shard as empty", () => {

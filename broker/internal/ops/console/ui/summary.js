@@ -55,12 +55,12 @@ export function storageFigures(shards) {
   /** @type {Record<string, string>} */
   const figures = {};
   if (shards.some((s) => s.expanded_bytes)) {
-    figures["Expanded size"] = bytes(shards.reduce((total, s) => total + (s.expanded_bytes ?? s.log_bytes), 0));
+    figures["Expanded size"] = formatTotal(shards, shards.reduce((total, s) => total + (s.expanded_bytes ?? s.log_bytes), 0), bytes);
   }
   const state = ["stalled", "paused", "running", "idle"].find((worst) => shards.some((s) => s.compaction?.state === worst));
   if (state) {
     figures["Compaction"] = state;
-    figures["Not yet compacted"] = bytes(shards.reduce((total, s) => total + (s.compaction?.pending_bytes ?? 0), 0));
+    figures["Not yet compacted"] = formatTotal(shards, shards.reduce((total, s) => total + (s.compaction?.pending_bytes ?? 0), 0), bytes);
   }
   return figures;
 }
