@@ -98,6 +98,25 @@ func TestGroupCommandsContinuePastAnUnavailableShard(t *testing.T) {
 	})
 }
 
+func TestSubTimeoutDoesNotShowAnUnavailableShardAsEmpty(t *testing.T) {
+	testkit.Long(t)
+	testkit.Simulate(t, func(t *testing.T) {
+		c, s := simcluster.Start(t, 3), client.Stream{Namespace: "default", Name: "s"}
+		runSimCommand(t, c, "stream create s --durability Durable --shards 3", 0)
+		leaders := groupLeaders(t, c, c.Nodes()[0].Client().Group(s, "g"), client.GroupConfig{})
+		runSimCommand(t, c, "sub s --timeout 1ns", 0, "did not open within")
+		down := slices.IndexFunc(leaders, func(n *simcluster.Node) bool { return n != c.Nodes()[0] })
+		leaders[down].Kill()
+		for _, after := range []time.Duration{0, time.Minute} {
+			time.Sleep(after)
+			for _, flags := range []string{"", fmt.Sprint(" --shard ", down), " --group g"} {
+				runSimCommand(t, c, "sub s --quiet --timeout 1s"+flags, 1, "did not open within 1s: ")
+			}
+		}
+		runSimCommand(t, c, fmt.Sprint("sub s --timeout 1ns --shard ", (down+1)%3), 0, "did not open within")
+	})
+}
+
 func TestKafkaGroupIsDescribedWithItsLostRecords(t *testing.T) {
 	group := &admin.ConsumerGroup{Shards: []admin.ConsumerGroupShard{{Committed: 9, Tail: 9, Lost: 7}}}
 	for format, want := range map[string]string{"table": `LOST *\n.* 7 *\n`, "json": `"lost": ?7`} {

@@ -113,7 +113,7 @@ Output formats:
 	output.register(cmd, "output", "o", "output format")
 	asJSON := f.Bool("json", false, "shorthand for --output json")
 	f.Uint64VarP(&o.count, "count", "n", 0, "exit after this many records (default no limit)")
-	f.DurationVar(&o.timeout, "timeout", 0, "exit if no record arrives for this duration; fail if the subscription is still being rejected (default no limit)")
+	f.DurationVar(&o.timeout, "timeout", 0, "exit if no record arrives for this duration; fail if the subscription is still being rejected or a shard is unavailable (default no limit)")
 	f.BoolVar(&o.toEnd, "to-end", false, "exit at the offset where the stream ended when the command started")
 	f.BoolVar(&o.noResume, "no-resume", false, "fail instead of resuming after a lost connection or a slow-subscriber disconnect")
 	addResumeTimeoutFlag(f, &o.resumeTimeout)

@@ -53,6 +53,7 @@ type subRun struct {
 	syncReported bool
 
 	end     context.CancelCauseFunc // stops reading; set by run
+	probe   func() error            // calls probeShards with a context that outlasts --timeout; set by run and consume
 	retries retryNotices
 	sharded atomic.Bool   // whether the stream is known to have several shards; if not, notices omit "on shard 0"
 	started atomic.Bool   // whether the first shards are open; earlier gaps are printed even with --quiet
@@ -106,10 +107,11 @@ func (r *subRun) withIdleTimeout(ctx context.Context) (context.Context, context.
 	}
 }
 
-func (r *subRun) run(ctx context.Context, c *client.Client, shards uint32) error {
-	ctx, end := r.withIdleTimeout(ctx)
+func (r *subRun) run(command context.Context, c *client.Client, shards uint32) error {
+	ctx, end := r.withIdleTimeout(command)
 	defer end(nil)
 	r.end = end
+	r.probe = func() error { return r.probeShards(command, c, shards) }
 	if r.opts.shard >= 0 || r.opts.unsharded {
 		return r.runShard(ctx, c, uint32(max(r.opts.shard, 0)))
 	}
@@ -168,27 +170,6 @@ func (r *subRun) withShardPositions(err error, cp client.Checkpoint) error {
 		return shardPositionsError{err, from}
 	}
 	return shardPositionsError{err, "earliest"}
-}
-
-func (r *subRun) setLastRetried(err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.lastRetried = err
-}
-
-// notOpenedError returns the last rejection if --timeout expired before every shard was open. If the broker was only
-// slow, it prints a notice and returns nil, because scripts use short timeouts on healthy streams.
-func (r *subRun) notOpenedError(ctx context.Context) error {
-	if !errors.Is(context.Cause(ctx), errIdle) {
-		return nil
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.lastRetried == nil {
-		r.notice("the subscription did not open within %s", term.Duration(r.opts.timeout))
-		return nil
-	}
-	return fmt.Errorf("the subscription did not open within %s: %w", term.Duration(r.opts.timeout), r.lastRetried)
 }
 
 // streamConfig returns the configuration for reading a whole stream that has the given number of shards so far.

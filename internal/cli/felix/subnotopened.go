@@ -1,0 +1,81 @@
+package felix
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/client"
+	"felix.dev/felix/internal/text/term"
+)
+
+// Scripts use short timeouts on healthy streams, so a --timeout that expires before the subscription is open is not a
+// failure by itself. But a broker holds a request for an unavailable shard for several seconds before it rejects it, and
+// such a stream must not look empty. If there was no rejection, a probe of the shards tells the two cases apart.
+
+const (
+	// shardProbeTimeout is how long a shard may take to respond before it counts as unavailable.
+	shardProbeTimeout = 5 * time.Second
+	// maxShardProbes limits the probes in flight.
+	maxShardProbes = 32
+)
+
+func (r *subRun) setLastRetried(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lastRetried = err
+}
+
+// notOpenedError returns the cause if --timeout expired before every shard was open. If the broker was only slow, it
+// prints a notice and returns nil.
+func (r *subRun) notOpenedError(ctx context.Context) error {
+	if !errors.Is(context.Cause(ctx), errIdle) {
+		return nil
+	}
+	r.mu.Lock()
+	cause := r.lastRetried
+	r.mu.Unlock()
+	if cause == nil {
+		cause = r.probe()
+	}
+	if cause != nil {
+		return fmt.Errorf("the subscription did not open within %s: %w", term.Duration(r.opts.timeout), cause)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.notice("the subscription did not open within %s", term.Duration(r.opts.timeout))
+	return nil
+}
+
+// probeShards returns an error if one of the shards that the command reads is unavailable.
+func (r *subRun) probeShards(ctx context.Context, c *client.Client, shards uint32) error {
+	if r.opts.shard >= 0 {
+		return r.probeShard(ctx, c, uint32(r.opts.shard))
+	}
+	probes, ctx := errgroup.WithContext(ctx)
+	probes.SetLimit(maxShardProbes)
+	for shard := range shards {
+		probes.Go(func() error { return r.probeShard(ctx, c, shard) })
+	}
+	return probes.Wait()
+}
+
+// probeShard reads an empty range. Any final response shows that the shard is served, even if the read is rejected.
+func (r *subRun) probeShard(ctx context.Context, c *client.Client, shard uint32) error {
+	ctx, cancel := context.WithTimeout(ctx, shardProbeTimeout)
+	defer cancel()
+	_, _, err := c.Read(ctx, r.stream, client.ReadConfig{Shard: shard, From: math.MaxUint64, End: math.MaxUint64})
+	switch {
+	case err == nil || errors.Is(ctx.Err(), context.Canceled):
+		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("shard %d does not respond; run 'felix stream describe' for the cause", shard)
+	case errors.Is(err, client.ErrRetryable) || errors.As(err, new(*client.ConnectError)):
+		return fmt.Errorf("shard %d: %w", shard, err)
+	}
+	return nil
+}
