@@ -45,7 +45,8 @@ type liveStream struct {
 	c                *Cluster
 	client           *client.Client
 	name, durability string
-	undisturbed      bool // no publish may fail and no subscription may be interrupted
+	undisturbed      bool        // no publish may fail and no subscription may be interrupted
+	previous         *liveStream // the deleted stream of the same name, whose clients have stopped; or nil
 
 	ctx                 context.Context // ends at the first violation
 	fail                context.CancelCauseFunc
@@ -65,7 +66,7 @@ type liveStream struct {
 }
 
 // startLive starts the clients of an existing stream and waits until records arrive.
-func (c *Cluster) startLive(name, durability string, undisturbed bool, cl *client.Client) *liveStream {
+func (c *Cluster) startLive(name, durability string, undisturbed bool, previous *liveStream, cl *client.Client) *liveStream {
 	c.T.Helper()
 	var shards client.Shards
 	testkit.Retry(c.T, "the shards of "+name, 50*time.Millisecond, func(ctx context.Context) (err error) {
@@ -73,7 +74,7 @@ func (c *Cluster) startLive(name, durability string, undisturbed bool, cl *clien
 		return err
 	})
 	s := &liveStream{
-		c: c, client: cl, name: name, durability: durability, undisturbed: undisturbed, quit: make(chan struct{}),
+		c: c, client: cl, name: name, durability: durability, undisturbed: undisturbed, previous: previous, quit: make(chan struct{}),
 		counts: []uint32{shards.Count}, records: map[string]*liveRecord{}, newest: map[recordPath]int{},
 		lateBursts: map[int]bool{},
 	}
@@ -139,21 +140,32 @@ func (s *liveStream) publish(kind string, p *client.Publisher) {
 			return
 		default:
 		}
-		burst := map[*liveRecord]*client.Pending{}
-		for range 6 {
-			r, key := s.newRecord(kind, n)
-			if pending, err := p.Publish(s.ctx, client.Message{Key: key, Payload: key}); err == nil {
-				burst[r] = pending
-			} else if !s.settle(r, err) {
-				return
-			}
-		}
-		for r, pending := range burst {
-			if _, err := pending.Wait(s.ctx); !s.settle(r, err) {
-				return
-			}
+		if !s.publishBurst(kind, n, p) {
+			s.locked(func() { s.ended++ })
+			return
 		}
 	}
+}
+
+// publishBurst publishes several records at once, settles all of them, and reports whether the publisher continues.
+func (s *liveStream) publishBurst(kind string, n int, p *client.Publisher) bool {
+	continues := true
+	burst := map[*liveRecord]*client.Pending{}
+	for range 6 {
+		r, key := s.newRecord(kind, n)
+		if pending, err := p.Publish(s.ctx, client.Message{Key: key, Payload: key}); err == nil {
+			burst[r] = pending
+		} else if !s.settle(r, err) {
+			continues = false
+			break
+		}
+	}
+	for r, pending := range burst {
+		if _, err := pending.Wait(s.ctx); !s.settle(r, err) {
+			continues = false
+		}
+	}
+	return continues
 }
 
 func (s *liveStream) newRecord(kind string, burst int) (*liveRecord, []byte) {
@@ -175,7 +187,7 @@ func (s *liveStream) settle(r *liveRecord, err error) bool {
 		r.acked = r.kind != "unacked" || s.undisturbed
 	case s.deleting && (r.kind == "unacked" || r.kind == "idempotent"):
 	case s.deleting && isNotFound(err):
-		s.ended++
+		r.rejected = !unknown
 		return false
 	case s.mayLose && errors.As(err, new(*client.RefusedError)):
 	case s.undisturbed, r.kind == "idempotent", !unknown && !errors.Is(err, client.ErrRetryable):
@@ -218,7 +230,7 @@ func (s *liveStream) deliver(shard uint32, key []byte) error {
 	r := s.records[string(key)]
 	switch {
 	case r == nil:
-		return fmt.Errorf("%s was never published", key)
+		return s.previous.deliverLate(key)
 	case r.delivered && (!s.mayLose || r.kind != "idempotent"): // producer state is lost with the records
 		return fmt.Errorf("%s is duplicated", key)
 	case !slices.ContainsFunc(s.counts, func(n uint32) bool { return wire.ShardOf(key, true, n, wire.RoutingModulo) == shard }):
@@ -229,6 +241,22 @@ func (s *liveStream) deliver(shard uint32, key []byte) error {
 		return fmt.Errorf("%s follows record %d", key, s.newest[path])
 	}
 	r.delivered, s.newest[path] = true, max(r.number, s.newest[path])
+	return nil
+}
+
+// deliverLate checks a record that a later stream of the same name delivered. A publish names no incarnation, so the
+// later stream may store one that was still in flight, but none that had a final response. s may be nil.
+func (s *liveStream) deliverLate(key []byte) error {
+	if s == nil {
+		return fmt.Errorf("%s was never published", key)
+	}
+	r := s.records[string(key)]
+	switch {
+	case r == nil:
+		return s.previous.deliverLate(key)
+	case r.acked || r.rejected || r.delivered && r.kind != "idempotent": // producer state is deleted with the stream
+		return fmt.Errorf("%s belongs to the deleted stream: %+v", key, *r)
+	}
 	return nil
 }
 

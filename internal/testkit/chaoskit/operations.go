@@ -128,7 +128,7 @@ func recreateStreams(c *Cluster, streams []*liveStream) {
 		s.locked(func() { s.deleting = true })
 		c.deleteStream(s.name)
 		s.awaitDeletion()
-		streams[i] = c.createLive(s.name, s.durability, false)
+		streams[i] = c.createLive(s.name, s.durability, false, s)
 	}
 }
 
@@ -174,8 +174,8 @@ func drainOwners(c *Cluster, streams []*liveStream) {
 	}
 }
 
-// createLive creates a stream and starts its clients.
-func (c *Cluster) createLive(name, durability string, undisturbed bool) *liveStream {
+// createLive creates a stream and starts its clients. previous is the deleted stream of the same name, or nil.
+func (c *Cluster) createLive(name, durability string, undisturbed bool, previous *liveStream) *liveStream {
 	c.T.Helper()
 	c.Create(name, durability, func(s *admin.StreamSpec) {
 		s.Shards, s.Queue.Entries = 2, 8192
@@ -187,9 +187,9 @@ func (c *Cluster) createLive(name, durability string, undisturbed bool) *liveStr
 		}
 	})
 	if c.Relay != nil {
-		return c.startLive(name, durability, undisturbed, c.Dial(c.Relay, FirstAddrOnly))
+		return c.startLive(name, durability, undisturbed, previous, c.Dial(c.Relay, FirstAddrOnly))
 	}
-	return c.startLive(name, durability, undisturbed, c.Dial(c.Members[0]))
+	return c.startLive(name, durability, undisturbed, previous, c.Dial(c.Members[0]))
 }
 
 // Administrator draws operations among the faults of a random-fault test.
@@ -203,7 +203,7 @@ type Administrator struct {
 func NewAdministrator(w *Load, rng *rand.Rand, durabilities ...string) *Administrator {
 	a := &Administrator{w: w, rng: rng}
 	for _, d := range durabilities {
-		a.streams = append(a.streams, w.Cluster.createLive("administered-"+d, d, false))
+		a.streams = append(a.streams, w.Cluster.createLive("administered-"+d, d, false, nil))
 	}
 	return a
 }
@@ -262,7 +262,7 @@ func (c *Cluster) RunOperation(op *Operation, durabilities ...string) {
 	for _, d := range durabilities {
 		name := op.Name + "-" + d
 		defer c.deleteStream(name)
-		streams = append(streams, c.createLive(name, d, op.change != nil))
+		streams = append(streams, c.createLive(name, d, op.change != nil, nil))
 	}
 	op.apply(c, streams)
 	for _, s := range streams {
