@@ -109,7 +109,11 @@ func TestSubTimeoutDoesNotShowAnUnavailableShardAsEmpty(t *testing.T) {
 		leaders[down].Kill()
 		for _, after := range []time.Duration{0, time.Minute} {
 			time.Sleep(after)
-			for _, flags := range []string{"", fmt.Sprint(" --shard ", down), " --group g"} {
+			for _, flags := range []string{
+				"", fmt.Sprint(" --shard ", down),
+				" --group g --token " + c.Mint("group.consume:group:dev/default/s/g"),
+				" --key-prefix k --token " + c.Mint("stream.read:key:dev/default/s/k*"),
+			} {
 				runSimCommand(t, c, "sub s --quiet --timeout 1s"+flags, 1, "did not open within 1s: ")
 			}
 		}

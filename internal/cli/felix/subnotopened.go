@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -64,12 +63,12 @@ func (r *subRun) probeShards(ctx context.Context, c *client.Client, shards uint3
 	return probes.Wait()
 }
 
-// probeShard reads an empty range. Any final response shows that the shard is served, even if the read is rejected.
+// probeShard returns an error if a request to the shard times out or fails transiently. Any other error, as from a
+// broker that lacks the request, does not show that the shard is unavailable.
 func (r *subRun) probeShard(ctx context.Context, c *client.Client, shard uint32) error {
 	ctx, cancel := context.WithTimeout(ctx, shardProbeTimeout)
 	defer cancel()
-	_, _, err := c.Read(ctx, r.stream, client.ReadConfig{Shard: shard, From: math.MaxUint64, End: math.MaxUint64})
-	switch {
+	switch err := r.requestShard(ctx, c, shard); {
 	case err == nil || errors.Is(ctx.Err(), context.Canceled):
 		return nil
 	case ctx.Err() != nil:
@@ -78,4 +77,14 @@ func (r *subRun) probeShard(ctx context.Context, c *client.Client, shard uint32)
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	return nil
+}
+
+// requestShard sends a request that needs only the subscription's permission, because brokers authorize before they route.
+func (r *subRun) requestShard(ctx context.Context, c *client.Client, shard uint32) error {
+	if r.opts.group != "" {
+		_, err := c.Group(r.stream, r.opts.group).Describe(ctx, shard)
+		return err
+	}
+	_, _, err := c.Read(ctx, r.stream, client.ReadConfig{Shard: shard, From: 1, End: 1, Keys: r.opts.keys}) // an empty range
+	return err
 }
