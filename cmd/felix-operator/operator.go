@@ -42,7 +42,7 @@ func runManager(ctx context.Context, cluster *rest.Config, o options, log *slog.
 	}
 	cluster = withCheckedResponses(cluster)
 	informers := controllers.ManagerCache(o.namespaces)
-	if informers.HTTPClient, err = kubewatch.NewClient(cluster); err != nil {
+	if informers.HTTPClient, err = kubewatch.NewClient(cluster, log); err != nil {
 		return err
 	}
 	manager, err := ctrl.NewManager(cluster, ctrl.Options{

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"path"
 	"time"
@@ -19,7 +20,7 @@ const silenceTimeout = 90 * time.Second
 var errSilent = errors.New("the API server did not respond to a watch within " + silenceTimeout.String())
 
 // NewClient returns the HTTP client for an informer cache.
-func NewClient(cluster *rest.Config) (*http.Client, error) {
+func NewClient(cluster *rest.Config, log *slog.Logger) (*http.Client, error) {
 	cluster = rest.CopyConfig(cluster)
 	cluster.UserAgent = cmp.Or(cluster.UserAgent, rest.DefaultKubernetesUserAgent())
 	shared, err := rest.TransportFor(cluster)
@@ -32,10 +33,13 @@ func NewClient(cluster *rest.Config) (*http.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the transport for watches: %w", err)
 	}
-	return &http.Client{Transport: router{shared: shared, dedicated: dedicated}, Timeout: cluster.Timeout}, nil
+	return &http.Client{Transport: router{shared: shared, dedicated: dedicated, log: log}, Timeout: cluster.Timeout}, nil
 }
 
-type router struct{ shared, dedicated http.RoundTripper }
+type router struct {
+	shared, dedicated http.RoundTripper
+	log               *slog.Logger
+}
 
 // RoundTrip implements http.RoundTripper.
 func (t router) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -45,7 +49,10 @@ func (t router) RoundTrip(r *http.Request) (*http.Response, error) {
 		return t.shared.RoundTrip(r)
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
-	silence := time.AfterFunc(silenceTimeout, func() { cancel(errSilent) })
+	silence := time.AfterFunc(silenceTimeout, func() {
+		t.log.Info("restarting a watch that received no event or bookmark", "resource", resource, "after", silenceTimeout)
+		cancel(errSilent)
+	})
 	response, err := t.dedicated.RoundTrip(r.WithContext(ctx))
 	silence.Stop()
 	if err != nil {

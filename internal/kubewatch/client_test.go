@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +19,8 @@ import (
 )
 
 const streamWatch = "/apis/felix.dev/v1alpha1/felixstreams?watch=true"
+
+var discard = slog.New(slog.DiscardHandler)
 
 func get(t *testing.T, c *http.Client, url string) (string, error) {
 	t.Helper()
@@ -38,7 +42,7 @@ func TestOnlyWatchesOfStreamsAndCachesUseHTTP1(t *testing.T) {
 	server.EnableHTTP2 = true
 	server.StartTLS()
 	defer server.Close()
-	c, err := NewClient(&rest.Config{Host: server.URL, BearerToken: "secret", TLSClientConfig: rest.TLSClientConfig{Insecure: true}})
+	c, err := NewClient(&rest.Config{Host: server.URL, BearerToken: "secret", TLSClientConfig: rest.TLSClientConfig{Insecure: true}}, discard)
 	testkit.Must(t, err)
 	for path, major := range map[string]int{
 		streamWatch: 1,
@@ -71,10 +75,15 @@ func TestSilentWatchEndsAsIfTheServerHadEndedIt(t *testing.T) {
 			}()
 			return &http.Response{StatusCode: http.StatusOK, Body: body}, nil
 		}
+		var logged strings.Builder
+		watches := router{dedicated: transportFunc(bookmarksThenSilence), log: slog.New(slog.NewTextHandler(&logged, nil))}
 		began := time.Now()
-		got, err := get(t, &http.Client{Transport: router{dedicated: transportFunc(bookmarksThenSilence)}}, "https://api"+streamWatch)
+		got, err := get(t, &http.Client{Transport: watches}, "https://api"+streamWatch)
 		if took, want := time.Since(began), 3*time.Minute+silenceTimeout; got != "bbb" || err != nil || took != want {
 			t.Errorf("watch: got %q and error %v after %v, want three bookmarks and no error after %v", got, err, took, want)
+		}
+		if got, want := logged.String(), "resource=felixstreams"; !strings.Contains(got, want) {
+			t.Errorf("log: got %q, want %q in it", got, want)
 		}
 	})
 }
@@ -85,7 +94,7 @@ func TestWatchWithoutAResponseFails(t *testing.T) {
 			<-r.Context().Done()
 			return nil, context.Cause(r.Context())
 		}
-		_, err := get(t, &http.Client{Transport: router{dedicated: transportFunc(silence)}}, "https://api"+streamWatch)
+		_, err := get(t, &http.Client{Transport: router{dedicated: transportFunc(silence), log: discard}}, "https://api"+streamWatch)
 		if !errors.Is(err, errSilent) {
 			t.Errorf("watch: got error %v, want %v", err, errSilent)
 		}

@@ -5,8 +5,8 @@
 // requests. The watch then falls seconds behind, which delays the streams of every namespace. With HTTP/1.1, the watch's
 // handler writes directly to the socket.
 //
-// HTTP/1.1 has no pings that would reveal a dead connection. The API server sends a bookmark about once a minute, so a
-// watch that is silent for longer is ended, and client-go resumes it on a new connection.
+// HTTP/1.1 has no pings that would reveal a dead connection. The API server normally sends a bookmark once a minute, so a
+// watch that is silent for longer is ended. client-go resumes it on a new connection without losing an event.
 //
 // # Goroutines
 //

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -82,7 +83,7 @@ func newTestEnv(tb testing.TB, adminAPI http.Handler) *testEnv {
 	e.createBroker(identity)
 
 	var informers cache.Options
-	informers.HTTPClient, err = kubewatch.NewClient(rest)
+	informers.HTTPClient, err = kubewatch.NewClient(rest, slog.Default())
 	testkit.Must(tb, err)
 	mgr, err := ctrl.NewManager(rest, ctrl.Options{
 		Scheme: scheme, Cache: informers,
