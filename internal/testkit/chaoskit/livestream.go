@@ -62,7 +62,8 @@ type liveStream struct {
 	deleting bool
 	ended    int // publishers and subscriptions that learned of the deletion
 
-	lateBursts map[int]bool // the bursts in which a record followed a newer one
+	lateBursts map[int]bool    // the bursts in which a record followed a newer one
+	inherited  map[string]bool // the delivered records of the previous stream's publishers
 }
 
 // startLive starts the clients of an existing stream and waits until records arrive.
@@ -76,7 +77,7 @@ func (c *Cluster) startLive(name, durability string, undisturbed bool, previous 
 	s := &liveStream{
 		c: c, client: cl, name: name, durability: durability, undisturbed: undisturbed, previous: previous, quit: make(chan struct{}),
 		counts: []uint32{shards.Count}, records: map[string]*liveRecord{}, newest: map[recordPath]int{},
-		lateBursts: map[int]bool{},
+		lateBursts: map[int]bool{}, inherited: map[string]bool{},
 	}
 	s.ctx, s.fail = context.WithCancelCause(c.T.Context())
 	c.T.Cleanup(s.stop)
@@ -229,8 +230,11 @@ func (s *liveStream) read(sub *client.Subscription) {
 func (s *liveStream) deliver(shard uint32, key []byte) error {
 	r := s.records[string(key)]
 	switch {
+	case r == nil && s.inherited[string(key)]:
+		return fmt.Errorf("%s of the deleted stream is duplicated", key)
 	case r == nil:
-		return s.previous.deliverLate(key)
+		s.inherited[string(key)] = true
+		return s.previous.checkInFlight(key)
 	case r.delivered && (!s.mayLose || r.kind != "idempotent"): // producer state is lost with the records
 		return fmt.Errorf("%s is duplicated", key)
 	case !slices.ContainsFunc(s.counts, func(n uint32) bool { return wire.ShardOf(key, true, n, wire.RoutingModulo) == shard }):
@@ -244,17 +248,15 @@ func (s *liveStream) deliver(shard uint32, key []byte) error {
 	return nil
 }
 
-// deliverLate checks a record that a later stream of the same name delivered. A publish names no incarnation, so the
-// later stream may store one that was still in flight, but none that had a final response. s may be nil.
-func (s *liveStream) deliverLate(key []byte) error {
-	if s == nil {
+// checkInFlight checks a record that the next stream of the same name delivered. A publish names no incarnation, so that
+// stream may store one that was still in flight, but none that was acknowledged or rejected. s may be nil.
+func (s *liveStream) checkInFlight(key []byte) error {
+	if s == nil || s.records[string(key)] == nil {
 		return fmt.Errorf("%s was never published", key)
 	}
 	r := s.records[string(key)]
-	switch {
-	case r == nil:
-		return s.previous.deliverLate(key)
-	case r.acked || r.rejected || r.delivered && r.kind != "idempotent": // producer state is deleted with the stream
+	storedTwice := r.delivered && r.kind != "idempotent" // producer state is deleted with the stream
+	if r.acked || r.rejected || storedTwice {
 		return fmt.Errorf("%s belongs to the deleted stream: %+v", key, *r)
 	}
 	return nil
