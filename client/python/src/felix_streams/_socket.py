@@ -346,7 +346,9 @@ class Socket(asyncio.Protocol):
 def _explain(url: str, error: OSError) -> FelixError:
     if isinstance(error, ssl.SSLCertVerificationError):
         return certificate_error(url, error)
-    hint = "use http:// if the port has no TLS" if isinstance(error, ssl.SSLError) else _USE_HTTP_PORT
+    hint = f"the broker must be running, and {_USE_HTTP_PORT}"
+    if isinstance(error, ssl.SSLError):
+        hint = "use http:// if the port has no TLS"
     return client_error("disconnected", "retry", f"cannot connect to {url}: {str(error) or repr(error)}; {hint}")
 
 
