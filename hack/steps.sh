@@ -40,7 +40,7 @@ finish() {
 	wait "$follower" || true
 	finished+=("$name")
 	if [ "$status" -ne 0 ]; then
-		[ "$status" -ne 124 ] || echo "=== $name timed out"
+		[ "$status" -ne 124 ] || echo "=== $name timed out" | tee -a "$logs/$name"
 		echo "=== $name FAILED (exit status $status)"
 		failed+=("$name")
 	fi
@@ -67,7 +67,7 @@ enqueue() {
 	commands[$1]=$(printf '%q ' start "$1" "$3" nice -n "$niceness" "${@:4}")
 }
 
-# is_free LANE succeeds if no step runs in the lane "busy", "waits" or "idle".
+# is_free LANE succeeds if no step runs in the lane "busy", "waits", "alone" or "idle".
 is_free() {
 	local name
 	for name in "${!groups[@]}"; do
@@ -77,9 +77,14 @@ is_free() {
 
 # take_lane NAME succeeds if a step can start. Each lane runs one step, because more would starve clusters into timeouts.
 # A step that waits may also take the busy lane, which the busy steps ahead of it in the queue have then left.
+# Only an idle step can run beside one that runs alone.
 take_lane() {
-	if is_free "${lanes[$1]}"; then return 0; fi
-	[ "${lanes[$1]}" = waits ] && is_free busy && lanes[$1]=busy
+	case ${lanes[$1]} in
+	idle) is_free idle ;;
+	alone) is_free alone && is_free busy && is_free waits ;;
+	busy) is_free alone && is_free busy ;;
+	waits) is_free alone && { is_free waits || { is_free busy && lanes[$1]=busy; }; } ;;
+	esac
 }
 
 # start_queued starts each queued step that has a lane.
@@ -117,19 +122,26 @@ print_times() {
 	printf '%8d %8d  the whole host, including Kubernetes and its pods\n' $(($(host_cpu) - cpu_at_start)) "$SECONDS"
 }
 
+# print_causes LOG prints the failure messages of Go, Node.js and pytest, which long broker logs can follow. If there are
+# none, it prints the end of the log.
+print_causes() {
+	local go='^ +[a-z0-9_]+_test\.go:[0-9]+: |^goleak: |^.Goroutine [0-9]+ in state'
+	local node='^test at |^✖ .*ms\)$|^  [A-Za-z]*Error\b'
+	local pytest='^E   |^(FAILED|ERROR) '
+	grep -a -E "$go|$node|$pytest|^=== .* timed out$" "$1" | awk '!seen[$0]++' | tail -n 40 | grep -a . || tail -n 10 "$1"
+}
+
 # summary repeats the test runners' closing lines and failure messages, and exits 1 if a step failed.
 summary() {
 	local name
 	print_times
 	printf '\n=== summary after %d min %d s\n' $((SECONDS / 60)) $((SECONDS % 60))
 	for name in "${finished[@]}"; do
-		grep -E '^(DONE [0-9]+ tests|[0-9]+ passed, [0-9]+ failed|controllers: [0-9.]+ %|--- FAIL|  from apply)' "$logs/$name" |
+		grep -E '^(DONE [0-9]+ tests|[0-9]+ passed, [0-9]+ failed|ℹ (pass|fail) [0-9]+|controllers: [0-9.]+ %|--- FAIL|  from apply)' "$logs/$name" |
 			tail -n 6 | sed "s/^/$name: /" || true
 	done
-	# Broker logs follow a failure message and can be long, so the tests' own lines are repeated.
 	for name in "${failed[@]}"; do
-		grep -E '^ +[a-z0-9_]+_test\.go:[0-9]+: |^goleak: |^.Goroutine [0-9]+ in state' "$logs/$name" | awk '!seen[$0]++' |
-			tail -n 40 | cut -c 1-1000 | sed "s/^ */$name: /" || true
+		print_causes "$logs/$name" | cut -c 1-1000 | sed "s/^ */$name: /"
 	done
 	if [ ${#failed[@]} -gt 0 ]; then
 		echo "FAILED: ${failed[*]}"

@@ -18,7 +18,7 @@ func TestShortRunsGoThroughTestkit(t *testing.T) {
 }
 
 func TestSuitesAreDeclaredOnce(t *testing.T) {
-	declaration, seen := regexp.MustCompile(`^([a-z0-9-]+) (busy|clusters|waits|soak) [1-9]\d* \S`), map[string]bool{}
+	declaration, seen := regexp.MustCompile(`^([a-z0-9-]+) (busy|clusters|waits|alone|soak) [1-9]\d* \S`), map[string]bool{}
 	for line := range strings.SplitSeq(strings.TrimSpace(string(command(t, "hack/suite.sh", "--table"))), "\n") {
 		m := declaration.FindStringSubmatch(line)
 		if m == nil || seen[m[1]] {
@@ -28,23 +28,59 @@ func TestSuitesAreDeclaredOnce(t *testing.T) {
 	}
 }
 
-func TestQueueRunsEveryStepAndReportsFailures(t *testing.T) {
+// runSteps runs commands of the step runner and its summary. LOCK is a path that the steps can create.
+func runSteps(t *testing.T, script string) (output string, err error) {
+	t.Helper()
 	if runtime.GOOS != "linux" {
 		t.Skip("the step runner requires bash 4 and GNU coreutils")
 	}
-	cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", `
-		. hack/steps.sh
+	cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", ". hack/steps.sh\n"+script+"\nsummary")
+	cmd.Dir, cmd.Env = root(t), append(os.Environ(), "LOCK="+t.TempDir()+"/lock")
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func TestQueueRunsEveryStepAndReportsFailures(t *testing.T) {
+	out, err := runSteps(t, `
 		for name in first second; do enqueue $name busy 2 sh -c 'mkdir "$LOCK" && sleep 0.1 && rmdir "$LOCK"'; done
 		enqueue broken waits 2 false
 		enqueue third waits 1 sh -c 'until [ -e "$LOCK.fourth" ]; do sleep 0.1; done' # needs a second lane
 		enqueue fourth waits 1 touch "$LOCK.fourth"
-		run_queue
-		summary`)
-	cmd.Dir, cmd.Env = root(t), append(os.Environ(), "LOCK="+t.TempDir()+"/lock")
-	out, err := cmd.CombinedOutput()
-	timed := regexp.MustCompile(`(?m)^ +\d+ +\d+  [a-z]+$`).FindAll(out, -1)
-	if err == nil || len(timed) != 5 || !strings.HasSuffix(string(out), "\nFAILED: broken\n") {
+		run_queue`)
+	timed := regexp.MustCompile(`(?m)^ +\d+ +\d+  [a-z]+$`).FindAllString(out, -1)
+	if err == nil || len(timed) != 5 || !strings.HasSuffix(out, "\nFAILED: broken\n") {
 		t.Errorf("run the queue: got error %v and the output below, want five timed steps and one failure\n%s", err, out)
+	}
+}
+
+func TestOnlyAnIdleStepRunsBesideOneThatRunsAlone(t *testing.T) {
+	out, err := runSteps(t, `
+		exclusive=(sh -c 'mkdir "$LOCK" && until [ -e "$LOCK.idle" ]; do sleep 0.1; done && sleep 0.2 && rmdir "$LOCK"')
+		shared=(sh -c 'sleep 0.1 && ! [ -e "$LOCK" ]')
+		enqueue first alone 1 "${exclusive[@]}"
+		enqueue busy busy 1 "${shared[@]}"
+		enqueue waits waits 1 "${shared[@]}"
+		enqueue second alone 1 "${exclusive[@]}"
+		enqueue idle idle 1 touch "$LOCK.idle"
+		run_queue`)
+	if err != nil {
+		t.Errorf("run the queue: got error %v and the output below, want no failure\n%s", err, out)
+	}
+}
+
+func TestSummaryEndsWithTheCauseOfAFailure(t *testing.T) {
+	const brokerLog = "; seq 20; exit 1"
+	for _, c := range []struct{ minutes, command, want string }{
+		{"1", `echo "    a_test.go:7: got 1, want 2"` + brokerLog, "a_test.go:7: got 1, want 2"},
+		{"1", `printf "✖ a page loads (5.1ms)\n  Error: no response\n"` + brokerLog, "✖ a page loads (5.1ms)\nbroken: Error: no response"},
+		{"1", `echo "FAILED test_a.py::test_b - assert 1 == 2"` + brokerLog, "FAILED test_a.py::test_b - assert 1 == 2"},
+		{"1", `echo "npm: not found"; exit 1`, "npm: not found"},
+		{"0.005", "sleep 60", "=== broken timed out"},
+	} {
+		out, _ := runSteps(t, "step broken "+c.minutes+" sh -c '"+c.command+"'")
+		if want := "\nbroken: " + c.want + "\nFAILED: broken\n"; !strings.HasSuffix(out, want) {
+			t.Errorf("run %s: got the output below, want it to end with %q\n%s", c.command, want, out)
+		}
 	}
 }
 

@@ -1,5 +1,8 @@
 #!/usr/bin/env bash
-# suite: browser waits 20 The console, the JavaScript client and the pages of the manual and examples in Chromium and Firefox (SCREENSHOTS=/some/dir)
+# suite: browser alone 20 The console, the JavaScript client and the pages of the manual and examples in Chromium and Firefox (SCREENSHOTS=/some/dir)
+#
+# Playwright starts each browser in a new session. Linux gives a session as much CPU time as all the rest of CI together,
+# whatever their priorities, so another suite's brokers would miss their deadlines beside this one.
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
 
