@@ -1,6 +1,8 @@
 // Processes, ports and files that belong to one test file.
 
 import { execFileSync, spawn } from "node:child_process";
+import { randomInt } from "node:crypto";
+import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { chmodSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
@@ -21,14 +23,15 @@ export function which(program, ...directories) {
   return path;
 }
 
-/** Retries `check` until it stops throwing, and returns its result. */
+/** Retries `check` until it stops throwing, and returns its result. The last attempt starts after the timeout, however slow the others were. */
 export async function eventually(check) {
   const deadline = Date.now() + timeout;
   for (;;) {
+    const isLast = Date.now() > deadline;
     try {
       return await check();
     } catch (error) {
-      if (Date.now() > deadline) {
+      if (isLast) {
         throw error;
       }
       await sleep(100);
@@ -36,23 +39,34 @@ export async function eventually(check) {
   }
 }
 
-// Ports come from below the kernel's ephemeral range, so that no outgoing connection takes one before its server starts.
-let nextPort = 7000 + (process.pid % 140) * 20;
+// Ports come from below the kernel's ephemeral range and that of `dev-cluster --free-ports`, so that neither takes one
+// before its server starts. Test files run concurrently, so a UDP socket bound to port + portCount locks a port.
+const firstPort = 7000;
+export const portCount = 1500;
 
+/** Returns a loopback port for TCP and UDP. It stays reserved until this process exits, also while its server is down. */
 export async function freePort() {
   for (;;) {
-    const port = nextPort++;
-    const server = createServer().listen(port, "127.0.0.1");
+    const port = firstPort + randomInt(portCount);
+    const lock = createSocket("udp4").unref();
     try {
-      await once(server, "listening");
-      await once(server.close(), "close");
+      await once(lock.bind(port + portCount, "127.0.0.1"), "listening");
+      await probe(createServer().listen(port, "127.0.0.1"));
+      await probe(createSocket("udp4").bind(port, "127.0.0.1"));
       return port;
     } catch (error) {
+      lock.close();
       if (error.code !== "EADDRINUSE") {
         throw error;
       }
     }
   }
+}
+
+/** Closes a socket once it is bound, or throws if another program uses its port. */
+async function probe(socket) {
+  await once(socket, "listening").finally(() => socket.close());
+  await once(socket, "close");
 }
 
 /** A temporary directory and the processes that run in it. */
