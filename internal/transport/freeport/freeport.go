@@ -18,6 +18,9 @@ const (
 	portCount = 11_000
 )
 
+// blockedByBrowsers is on the Fetch standard's list of bad ports, so a console could not be opened there.
+const blockedByBrowsers = 10_080
+
 // locks keeps the lock sockets reachable, so that the garbage collector does not close them.
 var locks [portCount]atomic.Pointer[net.UDPConn]
 
@@ -31,6 +34,9 @@ func reserveFrom(start int) (netip.AddrPort, error) {
 	var err error
 	for n := range portCount {
 		i := (start + n) % portCount
+		if firstPort+i == blockedByBrowsers {
+			continue
+		}
 		if err = reserve(i); err == nil {
 			return loopback(firstPort + i), nil
 		}

@@ -36,3 +36,9 @@ func TestPortOfAnotherProgramIsSkipped(t *testing.T) {
 		t.Errorf("reservation from %v = %v, %v; want another port", addr, next, err)
 	}
 }
+
+func TestPortThatBrowsersBlockIsSkipped(t *testing.T) {
+	if addr, err := reserveFrom(10_080 - firstPort); err != nil || addr.Port() == 10_080 {
+		t.Errorf("reservation from port 10080 = %v, %v; want another port", addr, err)
+	}
+}
