@@ -240,6 +240,7 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 	}
 	r.begin = time.Now()
 	r.sharded.Store(len(shards) > 1)
+	r.probe = func() error { return r.probeShards(ctx, c, uint32(len(shards))) }
 	if o.group != "" {
 		err = r.consume(ctx, c, len(shards))
 	} else if err = r.run(ctx, c, uint32(len(shards))); r.skipPurged(err) {

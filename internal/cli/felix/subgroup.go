@@ -63,11 +63,10 @@ func isPipeOrSocket(w io.Writer) bool {
 
 // consume prints a group's records, and acknowledges each after it has reached standard output. With a command, it
 // runs the command instead, and acknowledges the record if the command succeeds.
-func (r *subRun) consume(command context.Context, c *client.Client, shards int) error {
+func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) error {
 	began := time.Now()
-	ctx, end := r.withIdleTimeout(command)
+	ctx, end := r.withIdleTimeout(ctx)
 	defer end(nil)
-	r.probe = func() error { return r.probeShards(command, c, uint32(shards)) }
 	g := selectedGroup{Group: c.Group(r.stream, r.opts.group), app: r.app, client: c, stream: r.stream, name: r.opts.group}
 	if err := g.checkNewName(ctx); errors.Is(err, errKafkaPrefix) { // Consume retries or reports any other failure
 		return err

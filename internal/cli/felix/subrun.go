@@ -53,7 +53,7 @@ type subRun struct {
 	syncReported bool
 
 	end     context.CancelCauseFunc // stops reading; set by run
-	probe   func() error            // calls probeShards with a context that outlasts --timeout; set by run and consume
+	probe   func() error            // calls probeShards with a context that outlasts --timeout
 	retries retryNotices
 	sharded atomic.Bool   // whether the stream is known to have several shards; if not, notices omit "on shard 0"
 	started atomic.Bool   // whether the first shards are open; earlier gaps are printed even with --quiet
@@ -107,11 +107,10 @@ func (r *subRun) withIdleTimeout(ctx context.Context) (context.Context, context.
 	}
 }
 
-func (r *subRun) run(command context.Context, c *client.Client, shards uint32) error {
-	ctx, end := r.withIdleTimeout(command)
+func (r *subRun) run(ctx context.Context, c *client.Client, shards uint32) error {
+	ctx, end := r.withIdleTimeout(ctx)
 	defer end(nil)
 	r.end = end
-	r.probe = func() error { return r.probeShards(command, c, shards) }
 	if r.opts.shard >= 0 || r.opts.unsharded {
 		return r.runShard(ctx, c, uint32(max(r.opts.shard, 0)))
 	}

@@ -101,6 +101,16 @@ func TestRecreateReleasesTerminatingPVCs(t *testing.T) {
 	}
 }
 
+// blockDeletion leaves the FelixBroker terminating, with the operator's report of the cause.
+func (w *testEnv) blockDeletion(reason, message string) {
+	b := w.broker()
+	b.DeletionTimestamp, b.Status.ObservedGeneration = new(metav1.Now()), b.Generation
+	meta.SetStatusCondition(&b.Status.Conditions, metav1.Condition{
+		Type: v1alpha1.ConditionProgressing, Status: metav1.ConditionFalse, Reason: reason, Message: message,
+	})
+	w.put(b)
+}
+
 // Only the operator can tell a user of one namespace that other namespaces use the brokers.
 func TestRecreateExplainsDeletionThatOtherNamespacesBlock(t *testing.T) {
 	const blocker = "deletion is blocked by streams and caches of other namespaces (team-a/events)"
@@ -125,12 +135,7 @@ func TestRecreateExplainsDeletionThatOtherNamespacesBlock(t *testing.T) {
 			case permission == "list felixstreams" && !strings.Contains(r.URL.Path, "/namespaces/"):
 				kubetest.Fail(out, http.StatusForbidden, "Forbidden", "felixstreams is forbidden")
 			case permission == "delete felixbrokers":
-				b := w.broker()
-				b.DeletionTimestamp, b.Status.ObservedGeneration = new(metav1.Now()), b.Generation
-				meta.SetStatusCondition(&b.Status.Conditions, metav1.Condition{
-					Type: v1alpha1.ConditionProgressing, Status: metav1.ConditionFalse, Reason: c.reason, Message: c.message,
-				})
-				w.put(b)
+				w.blockDeletion(c.reason, c.message)
 			default:
 				return false
 			}
@@ -156,12 +161,7 @@ func TestRecreateShowsWhyTheOperatorBlocksTheDeletion(t *testing.T) {
 		if permission != "delete felixbrokers" {
 			return false
 		}
-		b := w.broker()
-		b.DeletionTimestamp, b.Status.ObservedGeneration = new(metav1.Now()), b.Generation
-		meta.SetStatusCondition(&b.Status.Conditions, metav1.Condition{
-			Type: v1alpha1.ConditionProgressing, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonDeleting, Message: blocker,
-		})
-		w.put(b)
+		w.blockDeletion(v1alpha1.ReasonDeleting, blocker)
 		return true
 	}
 	r := w.run("recover", "--recreate", "--confirm", "lose all records of 2 streams of shop/felix", "--save", w.file("saved.yaml"), "--timeout", "2s")
