@@ -400,3 +400,51 @@ func TestRemedyRemovesADeadOwnerByForce(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicasAreBehindOnlyIfALeaderReportsIt(t *testing.T) {
+	// The leader reports itself as caught up, so without its report no member is.
+	election := func(leader string, down ...int) *Facts {
+		f := healthy()
+		f.Groups[0].Leader = leader
+		for i := range f.Groups[0].Members {
+			f.Groups[0].Members[i].CaughtUp = false
+		}
+		for _, i := range down {
+			f.kill(i)
+		}
+		return f
+	}
+	lagging := healthy()
+	lagging.Groups[0].Members[1].CaughtUp = false
+	for name, c := range map[string]struct {
+		facts *Facts
+		want  []string
+	}{
+		"the followers still name a dead leader": {election("b", 1), []string{
+			"no leader has reported which replicas are in sync: b is down",
+		}},
+		"the new leader has not reported yet": {election("c"), []string{
+			"no leader has reported which replicas are in sync",
+		}},
+		"no leader": {election("", 1), []string{
+			"a knows no leader although a majority is up; the group's Quorum shards are unavailable",
+		}},
+		"no majority": {election("", 1, 2), []string{
+			"1 of 3 voters work as seen from a, and 2 are required: b is down, c is down; the group's Quorum shards are unavailable",
+		}},
+		"the leader reports a lagging replica": {lagging, []string{
+			"broker b has not caught up in group 1, and is 0 entries behind",
+			"2 of 3 replicas are in sync: b is behind",
+		}},
+	} {
+		var got []string
+		for _, p := range lasting(c.facts, 10*time.Minute).Problems {
+			if p.Object == GroupObject(1) || p.Reason == ReplicaLagging {
+				got = append(got, p.Cause)
+			}
+		}
+		if diff := cmp.Diff(c.want, got); diff != "" {
+			t.Errorf("%s: causes (-want +got):\n%s", name, diff)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package problem
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -46,6 +47,7 @@ func (f *finder) group(g *Group) (hasMajority bool) {
 	var voters, working, inSync int
 	var missing []string
 	voterIsDown := false
+	progressKnown := g.progressKnown()
 	for _, m := range g.Members {
 		if m.Voter {
 			voters++
@@ -55,10 +57,10 @@ func (f *finder) group(g *Group) (hasMajority bool) {
 			}
 			voterIsDown = voterIsDown || !m.Up
 		}
-		if state := m.describe(); state == "" {
-			inSync++
-		} else {
+		if state := m.describe(progressKnown); state != "" {
 			missing = append(missing, m.Node+" "+state)
+		} else if progressKnown {
+			inSync++
 		}
 	}
 	switch need := voters/2 + 1; {
@@ -75,6 +77,9 @@ func (f *finder) group(g *Group) (hasMajority bool) {
 		f.add(GroupWithoutLeader, object, cause, f.networkRemedy()+". Also check the brokers' disks and CPU").after(electionDelay)
 	case inSync < g.Wanted:
 		cause := fmt.Sprintf("%d of %d replicas are in sync", inSync, g.Wanted)
+		if !progressKnown {
+			cause = "no leader has reported which replicas are in sync"
+		}
 		if len(missing) > 0 {
 			cause += ": " + strings.Join(missing, ", ")
 		}
@@ -83,8 +88,14 @@ func (f *finder) group(g *Group) (hasMajority bool) {
 	return true
 }
 
-// describe returns why a member is not an in-sync voter, or "" if it is one.
-func (m *Member) describe() string {
+// progressKnown reports whether the members' CaughtUp fields come from a leader's report. During an election, followers
+// can name a leader that has stopped or has not reported yet. A leader always reports itself as caught up.
+func (g *Group) progressKnown() bool {
+	return g.Leader != "" && slices.ContainsFunc(g.Members, func(m Member) bool { return m.CaughtUp })
+}
+
+// describe returns why a member is not an in-sync voter, or "" if no reason is known.
+func (m *Member) describe(progressKnown bool) string {
 	switch {
 	case !m.Up:
 		return "is down"
@@ -94,7 +105,7 @@ func (m *Member) describe() string {
 		return "is stuck"
 	case m.Restoring:
 		return "is installing a snapshot"
-	case !m.CaughtUp:
+	case progressKnown && !m.CaughtUp:
 		return "is behind"
 	case !m.Voter:
 		return "is not a voter yet"
@@ -125,7 +136,7 @@ func (f *finder) replicasOf(node string) {
 					why = m.Stuck
 				}
 				stuck = append(stuck, g.ID)
-			case g.Leader != "" && (m.Restoring || !m.CaughtUp):
+			case m.Restoring && g.Leader != "", !m.CaughtUp && g.progressKnown():
 				lagging, lag = append(lagging, g.ID), lag+m.Lag
 				onlyLearners = onlyLearners && !m.Voter
 			}
