@@ -284,6 +284,7 @@ func (q *publishQueue) finish(b *batch, err error) {
 		if b.maybeStored && !errors.Is(err, ErrOutcomeUnknown) {
 			err = unknownOutcome(err)
 		}
+		err = b.withShard(err)
 		b.err = err
 		if p.firstErr == nil {
 			p.firstErr = err
@@ -413,7 +414,7 @@ func (p *Publisher) expire() {
 
 func (q *publishQueue) expire(since time.Time) {
 	p := q.p
-	err := fmt.Errorf("no response within %v", p.client.cfg.PublishTimeout)
+	err := fmt.Errorf("timed out after %v", p.client.cfg.PublishTimeout)
 	if !q.writeStart.IsZero() && q.writeStart.Before(since) {
 		// A write has been blocked for the whole timeout, so try a new transport stream.
 		q.stream.fail(err)
@@ -424,7 +425,7 @@ func (q *publishQueue) expire(since time.Time) {
 		}
 		switch {
 		case b.sendCount == 0:
-			q.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, q.lastErr)})
+			q.finish(b, unsentError(err, q.lastErr))
 		case p.cfg.Idempotent:
 			// This batch and later batches may have been stored, or leave a missing sequence number, so the producer ID
 			// cannot be used again.
