@@ -47,7 +47,7 @@ type Facts struct {
 	// or token.
 	OperatorNamespace string
 	// UpstreamPort is the QUIC port of a relay pool's upstream FelixBroker. It is 0 if that FelixBroker does not exist, in
-	// which case the pool's objects cannot be built.
+	// which case only the pool's CA ConfigMap can be built.
 	UpstreamPort int32
 	// PodMonitorKind and CertificateKind report whether the CRDs of the Prometheus operator and cert-manager are installed.
 	PodMonitorKind, CertificateKind bool

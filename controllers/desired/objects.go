@@ -14,11 +14,15 @@ import (
 // ClusterRoleBinding cannot have a namespaced owner, so the finalizer deletes it. Secrets, Jobs, the backup CronJob
 // and the mirror's Deployment are not included. Any other object with these labels and this owner is obsolete.
 //
-// A relay pool whose upstream FelixBroker does not exist has no objects, because its configuration needs the upstream's
-// port. Problems in the spec never cause an error, so an error indicates a bug.
+// A relay pool whose upstream FelixBroker does not exist has only its CA ConfigMap, because its configuration needs the
+// upstream's port. Problems in the spec never cause an error, so an error indicates a bug.
 func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, error) {
 	problems := append(unsupportedSettings(b), sourceProblems(b, f)...)
 	if b.IsRelay() && !upstreamKnown(b, f) {
+		// Existing relays keep running and their CA is still rotated, so their clients need the current bundle.
+		if ca := CAConfigMap(b, f); ca != nil {
+			return []client.Object{ca}, problems, nil
+		}
 		return nil, problems, nil
 	}
 	cm, hash, err := ConfigMap(b, f)

@@ -138,10 +138,10 @@ func TestRelaysAreStateless(t *testing.T) {
 	}
 }
 
-func TestRelaysWithoutUpstreamHaveNoObjects(t *testing.T) {
+func TestRelaysWithoutUpstreamHaveOnlyTheCAConfigMap(t *testing.T) {
 	out, problems := objects(t, relays(), facts())
-	if len(out) != 0 || len(problems) != 0 {
-		t.Errorf("%d objects, problems %v", len(out), problems)
+	if len(out) != 1 || out[0].GetName() != "edge-ca" || len(problems) != 0 {
+		t.Errorf("Objects: got %v and the problems %v, want only ConfigMap edge-ca", out, problems)
 	}
 }
 

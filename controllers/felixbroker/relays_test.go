@@ -1,6 +1,8 @@
 package felixbroker
 
 import (
+	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/controllers/pki"
 	"felix.dev/felix/internal/testkit"
 )
 
@@ -170,4 +173,40 @@ func TestRelaysWithMissingUpstream(t *testing.T) {
 	if err := b.api.Get(t.Context(), client.ObjectKeyFromObject(is), &policyv1.PodDisruptionBudget{}); err != nil {
 		t.Errorf("their budget is gone: %v", err)
 	}
+}
+
+// Relays keep running after their upstream is deleted, and present a certificate of the new CA in the second phase.
+func TestRelaysWithMissingUpstreamPublishTheirNewCA(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(relays), coreBroker())
+	b.ready()
+	b.must(b.api.Delete(t.Context(), coreBroker()))
+	is := b.broker()
+	is.Annotations = map[string]string{pki.RotateAnnotation: "1"}
+	b.must(b.api.Update(t.Context(), is))
+	b.reconcile()
+
+	var published corev1.ConfigMap
+	b.read("fx-ca", &published)
+	if got := strings.Count(published.Data[pki.KeyBundle], "BEGIN CERTIFICATE"); got != 2 {
+		t.Errorf("CAs in ConfigMap fx-ca after the start of a rotation: got %d, want 2", got)
+	}
+}
+
+func TestRotationDoesNotWaitForAMissingUpstream(t *testing.T) {
+	b := &rotationFixture{}
+	get := func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+		err := c.Get(ctx, key, o, opts...)
+		if own, ok := o.(*corev1.ConfigMap); ok {
+			setWritten(own, b.ownPublished) // the fake API server does not use the fixture's clock
+		}
+		return err
+	}
+	b.fixture = newFixture(t, interceptor.Funcs{Get: get}, newBroker(relays))
+	b.ownPublished = b.clock.Now()
+	b.reconcile()
+	is := b.broker()
+	is.Annotations = map[string]string{pki.RotateAnnotation: "1"}
+	b.must(b.api.Update(t.Context(), is))
+	b.wantPhaseAfter(0, pki.PhaseTrustBoth)
+	b.wantPhaseAfter(pki.DefaultHold, pki.PhaseSignNew)
 }
