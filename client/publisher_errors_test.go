@@ -71,3 +71,13 @@ func TestPublishTimeoutNamesTheShard(t *testing.T) {
 		}
 	}
 }
+
+func TestEndedRetriesNameTheShard(t *testing.T) {
+	p, q := dryPublisher(PublisherConfig{AtLeastOnce: true})
+	defer p.stopDry()
+	b := &batch{sendCount: 1, rejection: &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "no leader"}}
+	const want = "felix: publish to shard 0: no leader (shard_unavailable, retry); retries ended: EOF"
+	if got := q.failureFor(b, io.EOF).Error(); got != want {
+		t.Errorf("fail a rejected batch:\n got %q\nwant %q", got, want)
+	}
+}

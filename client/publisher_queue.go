@@ -339,7 +339,7 @@ func (q *publishQueue) unfinished(n int) []*batch {
 // was never written or always rejected.
 func (q *publishQueue) failureFor(b *batch, cause error) error {
 	if b.sendCount > 0 && b.rejected() {
-		return fmt.Errorf("%w; retries ended: %w", b.rejection, cause)
+		return fmt.Errorf("%w; retries ended: %w", b.withShard(b.rejection), cause)
 	}
 	if b.sendCount > 0 {
 		return unknownOutcome(afterRejection(cause, b.rejection))
