@@ -40,7 +40,7 @@ finish() {
 	wait "$follower" || true
 	finished+=("$name")
 	if [ "$status" -ne 0 ]; then
-		[ "$status" -ne 124 ] || echo "=== $name timed out" | tee -a "$logs/$name"
+		[ "$status" -ne 124 ] || printf '\n=== %s timed out\n' "$name" | tee -a "$logs/$name"
 		echo "=== $name FAILED (exit status $status)"
 		failed+=("$name")
 	fi
@@ -128,7 +128,11 @@ print_causes() {
 	local go='^ +[a-z0-9_]+_test\.go:[0-9]+: |^goleak: |^.Goroutine [0-9]+ in state'
 	local node='^test at |^✖ .*ms\)$|^  [A-Za-z]*Error\b'
 	local pytest='^E   |^(FAILED|ERROR) '
-	grep -a -E "$go|$node|$pytest|^=== .* timed out$" "$1" | awk '!seen[$0]++' | tail -n 40 | grep -a . || tail -n 10 "$1"
+	if grep -a -E "$go|$node|$pytest" "$1" | awk '!seen[$0]++' | tail -n 40 | grep -a .; then
+		grep -a '^=== .* timed out$' "$1" || true
+	else
+		tail -n 10 "$1"
+	fi
 }
 
 # summary repeats the test runners' closing lines and failure messages, and exits 1 if a step failed.

@@ -75,7 +75,7 @@ func TestSummaryEndsWithTheCauseOfAFailure(t *testing.T) {
 		{"1", `printf "✖ a page loads (5.1ms)\n  Error: no response\n"` + brokerLog, "✖ a page loads (5.1ms)\nbroken: Error: no response"},
 		{"1", `echo "FAILED test_a.py::test_b - assert 1 == 2"` + brokerLog, "FAILED test_a.py::test_b - assert 1 == 2"},
 		{"1", `echo "npm: not found"; exit 1`, "npm: not found"},
-		{"0.005", "sleep 60", "=== broken timed out"},
+		{"0.03", "printf ...; sleep 60", "=== broken timed out"},
 	} {
 		out, _ := runSteps(t, "step broken "+c.minutes+" sh -c '"+c.command+"'")
 		if want := "\nbroken: " + c.want + "\nFAILED: broken\n"; !strings.HasSuffix(out, want) {
