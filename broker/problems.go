@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,7 +82,8 @@ func (b *Broker) allFacts() *problem.Facts {
 	at := slices.IndexFunc(facts.Brokers, func(other problem.Broker) bool { return other.Node == own.Self })
 	if at < 0 {
 		at = len(facts.Brokers)
-		facts.Brokers = append(facts.Brokers, problem.Broker{Node: own.Self, Because: []string{"it has not joined the cluster yet"}})
+		because := cmp.Or(facts.NoLeader, "it has not joined the cluster yet")
+		facts.Brokers = append(facts.Brokers, problem.Broker{Node: own.Self, Because: []string{because}})
 	}
 	self, process := &facts.Brokers[at], own.Brokers[0].Process
 	process.MemoryFull = self.Process.MemoryFull // as placement measures it

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/internal/rules/problem"
 )
 
 // onHello returns this broker's identity, even if this broker has not joined a cluster yet.
@@ -183,7 +185,29 @@ func (c *Cluster) noLeaderReason() string {
 	if st := meta.State(); st.Leading || st.LeaderKnown && c.peers.presumedReachable(st.Leader.Node) {
 		return ""
 	}
-	return describeMinority(c.State(), c.cfg.Self.Node, c.peers.lastReports())
+	st := c.State()
+	if _, loaded := st.Group(catalog.MetadataGroup); !loaded {
+		members, _ := meta.Members() // without them, the message omits the voters
+		return describeMissingCatalog(c.cfg.Self.Node, members)
+	}
+	return describeMinority(st, c.cfg.Self.Node, c.peers.lastReports())
+}
+
+// describeMissingCatalog returns the message for a member that has no catalog, because it applies its log only once a
+// leader has confirmed it. members is the metadata group's Raft configuration.
+func describeMissingCatalog(self string, members []quorum.Member) string {
+	message := fmt.Sprintf("%s as seen from broker %s, which has reached no leader since it started", problem.NoMetadataMajority, self)
+	var voters []string
+	for _, m := range members {
+		if m.Voter {
+			voters = append(voters, m.Node)
+		}
+	}
+	if len(voters) == 0 {
+		return message
+	}
+	slices.Sort(voters)
+	return message + "; the voters are " + strings.Join(voters, ", ")
 }
 
 // describeMinority returns a message that lists the unreachable voters if the metadata group lacks a majority.
@@ -203,8 +227,8 @@ func describeMinority(st *catalog.State, self string, lastReports map[string]las
 	}
 	need := voters/2 + 1
 	if reachable := voters - len(missing); reachable < need {
-		return fmt.Sprintf("the metadata group has no majority as seen from broker %s: %d of %d voters are reachable and %d are required, missing: %s",
-			self, reachable, voters, need, strings.Join(missing, ", "))
+		return fmt.Sprintf("%s as seen from broker %s: %d of %d voters are reachable and %d are required, missing: %s",
+			problem.NoMetadataMajority, self, reachable, voters, need, strings.Join(missing, ", "))
 	}
 	return "the metadata group is electing a leader"
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/cli/clusterops"
@@ -30,6 +31,18 @@ func (a *app) checkStandalone(ctx context.Context, q adminClient, output string)
 		return err
 	}
 	return failOnProblems(list)
+}
+
+// clusterProblems returns the problems in a status. A broker lists a missing catalog only after a delay, but its status
+// says nothing about the cluster meanwhile, and must not pass as healthy.
+func clusterProblems(st *admin.ClusterStatus) admin.ProblemList {
+	list := st.ListProblems(problem.Hosts, time.Now())
+	lacksCatalog := len(st.Brokers) == 0 && st.Problem != ""
+	if lacksCatalog && len(list.Problems) == 0 {
+		self := problem.Broker{Node: st.Asked, Up: true, Because: []string{st.Problem}}
+		list.Problems = problem.Find(&problem.Facts{Self: st.Asked, Brokers: []problem.Broker{self}, NoLeader: st.Problem}).Snapshot().Problems
+	}
+	return list
 }
 
 // failOnProblems returns an error unless the list is empty.

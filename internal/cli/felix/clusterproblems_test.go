@@ -37,3 +37,15 @@ and 4 more with the same reasons
 	out, _ = newFakeAdmin(t, healthyCluster()).run(t, 0, "cluster", "status", "--check")
 	wantContains(t, out, "\nno problems\n")
 }
+
+// The broker lists these problems only after a delay, and its tables are empty until then.
+func TestClusterStatusWithoutACatalogIsNotHealthy(t *testing.T) {
+	for report, want := range map[string]string{
+		"the metadata group has no majority as seen from broker a: it has reached no leader": "critical: no_majority",
+		"this broker has not joined the cluster yet":                                         "warning: broker_not_ready",
+	} {
+		st := admin.ClusterStatus{Asked: "a", Problem: report, Problems: []admin.Problem{}}
+		out, _ := newFakeAdmin(t, st).run(t, 1, "cluster", "status", "--check")
+		wantContains(t, out, "cluster unknown, ", want)
+	}
+}

@@ -8,13 +8,11 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/internal/cli/clusterops"
-	"felix.dev/felix/internal/rules/problem"
 	"felix.dev/felix/internal/text/term"
 	"felix.dev/felix/internal/text/usertext"
 )
@@ -55,7 +53,7 @@ broker's format versions, use 'felix cluster finalize --dry-run'.`,
 			if err != nil {
 				return fmt.Errorf("show cluster: %w", err)
 			}
-			list := st.ListProblems(problem.Hosts, time.Now())
+			list := clusterProblems(&st)
 			st.Problems, st.ProblemsOmitted = list.Problems, list.Omitted
 			if output.value == "table" {
 				err = showCluster(a.env.Stdout, &st, term.NewStyle(a.env.Stdout, a.env.Sources.Getenv))
@@ -76,7 +74,7 @@ func clusterHeading(st *admin.ClusterStatus, style term.Style) string {
 	if isRelay {
 		return "relay " + st.Asked
 	}
-	return fmt.Sprintf("cluster %s, metadata leader %s, reported by %s", st.Cluster, cmp.Or(st.Leader, style.Bad("none")), st.Asked)
+	return fmt.Sprintf("cluster %s, metadata leader %s, reported by %s", cmp.Or(st.Cluster, "unknown"), cmp.Or(st.Leader, style.Bad("none")), st.Asked)
 }
 
 // showBlockedHandOvers prints a line for each running broker or relay that cannot hand clients over.

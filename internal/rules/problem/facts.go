@@ -16,6 +16,8 @@ type Facts struct {
 	Moves    []Move
 	Diverged []Divergence
 	Lost     Streams // streams with a Durable shard whose volume has left the cluster
+	// NoLeader is the observing broker's reason for knowing no metadata leader, or "" if it knows one.
+	NoLeader string
 }
 
 // Broker is the state of one broker.

@@ -6,8 +6,15 @@ import (
 	"strings"
 )
 
+// NoMetadataMajority starts Facts.NoLeader if the broker is a member that reaches too few voters.
+const NoMetadataMajority = "the metadata group has no majority"
+
 // groups finds the problems of Raft groups and their replicas.
 func (f *finder) groups() {
+	// A broker that has restarted knows no groups until it has reached a metadata leader.
+	if len(f.Groups) == 0 && strings.HasPrefix(f.NoLeader, NoMetadataMajority) {
+		f.add(NoMajority, GroupObject(0), f.NoLeader, f.majorityRemedy()).after(electionDelay)
+	}
 	lacksMajority := false
 	for i := range f.Groups {
 		if !f.group(&f.Groups[i]) {
@@ -68,9 +75,7 @@ func (f *finder) group(g *Group) (hasMajority bool) {
 		f.add(UnderReplicated, object, "the group has not started yet", "start the brokers that are assigned to the group").after(restartDelay)
 	case working < need:
 		cause := fmt.Sprintf("%d of %d voters work as seen from %s, and %d are required: %s", working, voters, f.Self, need, strings.Join(missing, ", "))
-		f.add(NoMajority, object, cause+"; "+g.consequence(), f.Platform.choose(
-			"bring the missing brokers back or reconnect them, which loses nothing. If their disks are lost, see docs/operations/troubleshooting.md#quorum-lost",
-			"bring the missing pods back or reconnect them, which loses nothing. If their volumes are lost, run 'kubectl felix recover'")).after(electionDelay)
+		f.add(NoMajority, object, cause+"; "+g.consequence(), f.majorityRemedy()).after(electionDelay)
 		return false
 	case g.Leader == "":
 		cause := fmt.Sprintf("%s knows no leader although a majority is up; %s", f.Self, g.consequence())
@@ -86,6 +91,12 @@ func (f *finder) group(g *Group) (hasMajority bool) {
 		f.add(UnderReplicated, object, cause, waitRemedy).after(briefDelay).skipsDelay = voterIsDown
 	}
 	return true
+}
+
+func (f *finder) majorityRemedy() string {
+	return f.Platform.choose(
+		"bring the missing brokers back or reconnect them, which loses nothing. If their disks are lost, see docs/operations/troubleshooting.md#quorum-lost",
+		"bring the missing pods back or reconnect them, which loses nothing. If their volumes are lost, run 'kubectl felix recover'")
 }
 
 // progressKnown reports whether the members' CaughtUp fields come from a leader's report. During an election, followers

@@ -305,3 +305,34 @@ func TestIdleStreamStopsReportingAFullDisk(t *testing.T) {
 		awaitProblems(t, n)
 	})
 }
+
+// A broker applies its catalog only once a leader has confirmed the log, so it knows no groups and no other brokers.
+func TestBrokerThatRestartsAloneReportsNoMajority(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		cluster := brokertest.StartCluster(t)
+		for _, n := range cluster.Nodes() {
+			awaitReady(t, n)
+		}
+		for _, n := range cluster.Nodes() {
+			n.Kill()
+		}
+		a := cluster.Node("a")
+		a.Launch()
+		time.Sleep(30 * time.Second)
+		list, err := a.Admin().Problems(brokertest.Bounded(t))
+		testkit.Must(t, err)
+		namesVoters := func(p admin.Problem) bool {
+			return p.Reason == problem.NoMajority && strings.Contains(p.Cause, "the voters are a, b, z")
+		}
+		if !slices.ContainsFunc(list.Problems, namesVoters) {
+			t.Errorf("problems of a: got %+v, want no_majority with the voters a, b and z", list.Problems)
+		}
+
+		cluster.Node("b").Launch()
+		cluster.Node("z").Launch()
+		testkit.Eventually(t, "a has started", func() bool { return a.Broker() != nil })
+		awaitReady(t, a)
+		awaitProblems(t, a)
+	})
+}

@@ -27,7 +27,7 @@ func (c *ClusterFacts) Last() *problem.Facts {
 	}
 	addBlockedDrains(status.Brokers, c.Cluster)
 	facts, copies := status.ProblemFacts(), c.soleCopies(st)
-	facts.Lost = copies.lost
+	facts.Lost, facts.NoLeader = copies.lost, s.Problem
 	for i := range facts.Brokers {
 		b := &facts.Brokers[i]
 		b.Owned = copies.byOwner[b.Node]
