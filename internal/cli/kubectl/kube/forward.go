@@ -24,6 +24,9 @@ const dialTimeout = 15 * time.Second
 
 // Dial connects to a TCP port of a pod through the API server, and fails after dialTimeout.
 func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error) {
+	if err := ctx.Err(); err != nil { // a dial that has started cannot be cancelled
+		return nil, fmt.Errorf("connect to pod %s: %w", pod, err)
+	}
 	t := target{resource: pods, subresource: "portforward", name: pod}
 	dialer, err := a.dialer(a.withTarget(a.restClient(t).Post(), t).URL())
 	if err != nil {

@@ -3,6 +3,7 @@ package kube_test
 import (
 	"context"
 	"errors"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -10,10 +11,12 @@ import (
 	"go.uber.org/goleak"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
 
 	"felix.dev/felix/api/v1alpha1"
 	"felix.dev/felix/internal/cli/kubectl/kube"
 	"felix.dev/felix/internal/cli/kubectl/kube/kubetest"
+	"felix.dev/felix/internal/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -106,9 +109,19 @@ func TestDialReportsRefusedConnection(t *testing.T) {
 	if err == nil || err.Error() != "connect to port 5001 of pod felix-0: connection refused" {
 		t.Errorf("read: %v", err)
 	}
-	ended, cancel := context.WithCancel(ctx)
+}
+
+func TestDialWithAnEndedContextStartsNothing(t *testing.T) {
+	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	defer func() { testkit.Must(t, silent.Close()) }()
+	api, err := kube.Connect(&rest.Config{Host: "http://" + silent.Addr().String()}, "shop", "test")
+	testkit.Must(t, err)
+	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
+
+	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := api.Dial(ended, "felix-0", 5001); !errors.Is(err, context.Canceled) {
-		t.Errorf("dial after the end: %v", err)
+		t.Errorf("Dial: got %v, want %v", err, context.Canceled)
 	}
 }
