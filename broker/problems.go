@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,16 +78,10 @@ func (b *Broker) allFacts() *problem.Facts {
 	}
 	facts := m.clusterFacts.Last()
 	facts.Now, facts.Platform = own.Now, own.Platform
-	at := slices.IndexFunc(facts.Brokers, func(other problem.Broker) bool { return other.Node == own.Self })
-	if at < 0 {
-		at = len(facts.Brokers)
-		because := cmp.Or(facts.NoLeader, "it has not joined the cluster yet")
-		facts.Brokers = append(facts.Brokers, problem.Broker{Node: own.Self, Because: []string{because}})
-	}
-	self, process := &facts.Brokers[at], own.Brokers[0].Process
+	self, process := facts.EnsureRunning(own.Self), own.Brokers[0].Process
 	process.MemoryFull = self.Process.MemoryFull // as placement measures it
 	process.Links = m.links(facts.Brokers)
-	self.Up, self.Process = true, process
+	self.Process = process
 	return facts
 }
 

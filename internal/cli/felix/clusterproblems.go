@@ -39,8 +39,9 @@ func clusterProblems(st *admin.ClusterStatus) admin.ProblemList {
 	list := st.ListProblems(problem.Hosts, time.Now())
 	lacksCatalog := len(st.Brokers) == 0 && st.Problem != ""
 	if lacksCatalog && len(list.Problems) == 0 {
-		self := problem.Broker{Node: st.Asked, Up: true, Because: []string{st.Problem}}
-		list.Problems = problem.Find(&problem.Facts{Self: st.Asked, Brokers: []problem.Broker{self}, NoLeader: st.Problem}).Snapshot().Problems
+		facts := &problem.Facts{Self: st.Asked, NoLeader: st.Problem}
+		facts.EnsureRunning(st.Asked)
+		list.Problems = problem.Find(facts).Snapshot().Problems
 	}
 	return list
 }

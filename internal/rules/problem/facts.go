@@ -1,6 +1,7 @@
 package problem
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -18,6 +19,19 @@ type Facts struct {
 	Lost     Streams // streams with a Durable shard whose volume has left the cluster
 	// NoLeader is the observing broker's reason for knowing no metadata leader, or "" if it knows one.
 	NoLeader string
+}
+
+// EnsureRunning marks a broker as up and returns it. It adds a broker that is missing, as the observing broker is until
+// it has a catalog that lists it.
+func (f *Facts) EnsureRunning(node string) *Broker {
+	at := slices.IndexFunc(f.Brokers, func(b Broker) bool { return b.Node == node })
+	if at < 0 {
+		at = len(f.Brokers)
+		because := cmp.Or(f.NoLeader, "it has not joined the cluster yet")
+		f.Brokers = append(f.Brokers, Broker{Node: node, Because: []string{because}})
+	}
+	f.Brokers[at].Up = true
+	return &f.Brokers[at]
 }
 
 // Broker is the state of one broker.
