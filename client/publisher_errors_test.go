@@ -39,6 +39,7 @@ func TestPublishTimeoutNamesTheShard(t *testing.T) {
 			named + unknown + "; last response: felix: " + rejected + "; that applies to one attempt, and another attempt may be stored",
 		},
 		{"not sent", manyShards, 0, 0, nil, io.EOF, io.EOF, named + unsent + "; last failure: EOF"},
+		{"not sent after a restart", manyShards, 0, 0, nil, &restartCause{io.EOF}, io.EOF, named + unsent + "; last failure: EOF"},
 		{"no key", nil, 0, 0, nil, nil, ErrRetryable, "felix: publish to shard 0: " + unsent},
 		{"the broker maps the key", &routing{Shards: Shards{Count: 1}, fetchedAt: time.Now()}, 1, 0, rejection, nil, ErrRetryable, "felix: " + rejected},
 	}

@@ -26,7 +26,7 @@ func (e *redirectCause) Error() string { return "the shard is led by broker " + 
 // restartCause is the error that ends a transport stream so that the queue resends after a backoff.
 type restartCause struct{ cause error }
 
-func (e *restartCause) Error() string { return "retrying: " + e.cause.Error() }
+func (e *restartCause) Error() string { return e.cause.Error() }
 func (e *restartCause) Unwrap() error { return e.cause }
 
 // initProducer requests a producer ID on a new transport stream.
