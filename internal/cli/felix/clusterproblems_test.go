@@ -49,3 +49,12 @@ func TestClusterStatusWithoutACatalogIsNotHealthy(t *testing.T) {
 		wantContains(t, out, "cluster unknown, ", want)
 	}
 }
+
+func TestClusterStatusDuringAnElectionDoesNotEndWithNoProblems(t *testing.T) {
+	st := healthyCluster()
+	st.Problems, st.Groups[0].Leader = []admin.Problem{}, ""
+	out, _ := newFakeAdmin(t, st).run(t, 0, "cluster", "status", "--check")
+	if want := "\nno leader in 1 group; that is listed as a problem if it lasts\n"; !strings.HasSuffix(out, want) {
+		t.Errorf("cluster status: got\n%s\nwant the ending %q", out, want)
+	}
+}

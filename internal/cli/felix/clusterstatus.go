@@ -27,6 +27,7 @@ The output ends with the problems that the broker knows of, and a remedy for eac
   IN-SYNC    all of the broker's replicas are up to date
   CAN-STOP   every group keeps its quorum if the broker stops now
   MEMBERS    + marks a learner and ! marks an unreachable member
+  LAG        Raft log entries by which the slowest member trails the leader, even if that member is unreachable
 
 During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP on the next one.
 On a standalone broker, --check shows only the problems, and the command fails without that flag. To show such a
@@ -125,7 +126,20 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 		}
 		fmt.Fprintln(w)
 	}
+	if n := leaderlessGroups(st); n > 0 && len(st.Problems) == 0 {
+		_, err := fmt.Fprintln(w, style.Warn("no leader in "+term.Plural(n, "group")+"; that is listed as a problem if it lasts"))
+		return err
+	}
 	return clusterops.PrintProblems(w, admin.ProblemList{Problems: st.Problems, Omitted: st.ProblemsOmitted}, style)
+}
+
+func leaderlessGroups(st *admin.ClusterStatus) (n int) {
+	for i := range st.Groups {
+		if st.Groups[i].Leader == "" {
+			n++
+		}
+	}
+	return n
 }
 
 func brokerTable(st *admin.ClusterStatus, style term.Style) *term.Table {

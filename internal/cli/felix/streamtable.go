@@ -27,8 +27,8 @@ func streamTable(scope tenantScope, streams []admin.Stream) *term.Table {
 				bytes += uint64(max(sh.LogBytes, 0))
 			}
 			readers += sh.Subscriptions
-			if problem == "" && sh.Error != "" {
-				problem = fmt.Sprintf("shard %d: %s", sh.Shard, sh.Error)
+			if cause := errorOf(&sh); problem == "" && cause != "" {
+				problem = fmt.Sprintf("shard %d: %s", sh.Shard, cause)
 			}
 		}
 		partial := clusterops.Partial(s.Shards)
@@ -171,11 +171,21 @@ func ownerOf(s *admin.Shard) string {
 	return fmt.Sprintf("%s, moving to %s", s.Owner, s.Moving)
 }
 
+// errorOf returns the reason why a shard does not work, or "" if there is none. A follower reports the figures of a
+// shard without a leader, and no error.
+func errorOf(s *admin.Shard) string {
+	lacksLeader := s.Group != 0 && s.Leader == ""
+	if lacksLeader && s.Error == "" {
+		return fmt.Sprintf("Raft group %d has no leader; see 'felix cluster status'", s.Group)
+	}
+	return s.Error
+}
+
 // problemOf returns a shard's error with its underlying cause, or its note if it has no error.
 func problemOf(s *admin.Shard) string {
 	switch {
 	case s.Error == "":
-		return s.Note
+		return cmp.Or(errorOf(s), s.Note)
 	case s.Detail == "":
 		return s.Error
 	}

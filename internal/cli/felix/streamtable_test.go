@@ -18,7 +18,7 @@ func TestDescribeShowsShardPlacement(t *testing.T) {
 	}{
 		{"alone", "Durable", admin.Shard{}, []string{"fsync"}, []string{"GROUP", "LEADER", "OWNER"}},
 		{"in a group", "Quorum", admin.Shard{Group: 3, Leader: "felix-1"}, []string{"GROUP", "LEADER", "felix-1"}, []string{"OWNER", "fsync"}},
-		{"nobody leads", "Quorum", admin.Shard{Group: 3}, []string{"GROUP"}, []string{"OWNER", "LEADER"}},
+		{"no leader", "Quorum", admin.Shard{Group: 3, NextOffset: 7}, []string{"GROUP", "Raft group 3 has no leader"}, []string{"OWNER", "LEADER"}},
 		{"with state", "Durable", admin.Shard{StateBytes: map[string]int64{"groups": 200, "message_ids": 900}}, []string{"message IDs 900 B, groups 200 B"}, nil},
 		{"owned", "Durable", admin.Shard{Owner: "felix-2"}, []string{"OWNER", "felix-2"}, []string{"GROUP", "LEADER", "moving"}},
 		{"moving", "Memory", admin.Shard{Owner: "felix-2", Moving: "felix-0"}, []string{"felix-2, moving to felix-0"}, []string{"GROUP", "fsync"}},
