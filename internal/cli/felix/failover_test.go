@@ -117,6 +117,7 @@ func TestSubTimeoutDoesNotShowAnUnavailableShardAsEmpty(t *testing.T) {
 				runSimCommand(t, c, "sub s --quiet --timeout 1s"+flags, 1, "did not open within 1s: ")
 			}
 		}
+		runSimCommand(t, c, "sub s --timeout 1s --group g", 1, "1 of 3 shards did not open within 1s: ")
 		runSimCommand(t, c, fmt.Sprint("sub s --timeout 1ns --shard ", (down+1)%3), 0, "did not open within")
 	})
 }

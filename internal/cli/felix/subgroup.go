@@ -135,8 +135,12 @@ func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) erro
 	if err != nil {
 		return fmt.Errorf("consume as group %q: %w", r.opts.group, err)
 	}
-	if ready.Load() < int64(shards) {
-		if err := r.notOpenedError(ctx); err != nil {
+	if open := int(ready.Load()); open < shards {
+		what := "the subscription"
+		if open > 0 {
+			what = fmt.Sprintf("%d of %d shards", shards-open, shards)
+		}
+		if err := r.notOpenedError(ctx, what); err != nil {
 			return err
 		}
 	}

@@ -30,8 +30,8 @@ func (r *subRun) setLastRetried(err error) {
 }
 
 // notOpenedError returns the cause if --timeout expired before every shard was open. If the broker was only slow, it
-// prints a notice and returns nil.
-func (r *subRun) notOpenedError(ctx context.Context) error {
+// prints a notice and returns nil. what names the part that did not open.
+func (r *subRun) notOpenedError(ctx context.Context, what string) error {
 	if !errors.Is(context.Cause(ctx), errIdle) {
 		return nil
 	}
@@ -42,11 +42,11 @@ func (r *subRun) notOpenedError(ctx context.Context) error {
 		cause = r.probe()
 	}
 	if cause != nil {
-		return fmt.Errorf("the subscription did not open within %s: %w", term.Duration(r.opts.timeout), cause)
+		return fmt.Errorf("%s did not open within %s: %w", what, term.Duration(r.opts.timeout), cause)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.notice("the subscription did not open within %s", term.Duration(r.opts.timeout))
+	r.notice("%s did not open within %s", what, term.Duration(r.opts.timeout))
 	return nil
 }
 

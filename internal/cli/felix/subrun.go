@@ -116,7 +116,7 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards uint32) error
 	}
 	all, err := c.SubscribeAll(ctx, r.stream, r.streamConfig(shards))
 	if err != nil {
-		return cmp.Or(r.notOpenedError(ctx), r.classifyEnd(ctx, err))
+		return cmp.Or(r.notOpenedError(ctx, "the subscription"), r.classifyEnd(ctx, err))
 	}
 	defer func() { _ = all.Close() }() // Close never fails
 	r.subscribed()
@@ -139,7 +139,7 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards uint32) error
 func (r *subRun) runShard(ctx context.Context, c *client.Client, shard uint32) error {
 	s, err := r.subscribe(ctx, c, shard)
 	if err != nil {
-		return cmp.Or(r.notOpenedError(ctx), r.classifyEnd(ctx, err))
+		return cmp.Or(r.notOpenedError(ctx, "the subscription"), r.classifyEnd(ctx, err))
 	}
 	defer func() { _ = s.Close() }() // Close never fails
 	r.shardOpened(shard, s.StartOffset(), s.LiveOffset())
