@@ -110,7 +110,7 @@ func (p *Process) RequireRunning(t testing.TB) {
 	t.Helper()
 	select {
 	case <-p.done:
-		t.Fatalf("%s exited unexpectedly: %s", p.cmd, p.cmd.ProcessState)
+		t.Fatalf("%s exited unexpectedly: %s: %s", p.cmd, p.cmd.ProcessState, p.lastErrorLine())
 	default:
 	}
 }
@@ -129,7 +129,8 @@ func (p *Process) Kill() {
 	<-p.done
 }
 
-// Wait waits for the process to exit and returns an error unless its status is 0.
+// Wait waits for the process to exit and returns an error unless its status is 0. The error names the command and
+// quotes the last line of its standard error.
 func (p *Process) Wait(t testing.TB) error {
 	t.Helper()
 	select {
@@ -137,7 +138,15 @@ func (p *Process) Wait(t testing.TB) error {
 	case <-time.After(exitTimeout):
 		t.Fatalf("%s did not exit within %s", p.cmd, exitTimeout)
 	}
-	return p.err
+	if p.err != nil {
+		return fmt.Errorf("%s: %w: %s", p.cmd, p.err, p.lastErrorLine())
+	}
+	return nil
+}
+
+func (p *Process) lastErrorLine() string {
+	log := strings.TrimSpace(p.Stderr())
+	return log[strings.LastIndexByte(log, '\n')+1:]
 }
 
 type syncBuffer struct {
