@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import felix
 
-from harness import NAMESPACE, BrokerCase, free_address, numbered, wait_until
+from harness import NAMESPACE, BrokerCase, free_address, numbered, time_limit, wait_until
 
 
 class Connect(BrokerCase):
@@ -70,7 +70,7 @@ class Connect(BrokerCase):
                 offsets = await asyncio.gather(*(client.publish(self.tenant, NAMESPACE, stream, p) for p in payloads))
                 subscription = await client.subscribe(self.tenant, NAMESPACE, stream, start="earliest")
                 async with subscription:
-                    events = [await subscription.next_event(timeout=20) for _ in payloads]
+                    events = [await subscription.next_event(timeout=time_limit(20)) for _ in payloads]
                 self.assert_whole(events, 0)
                 self.assertEqual([(e.offset, bytes(e.payload)) for e in events], sorted(zip(offsets, payloads)))
 

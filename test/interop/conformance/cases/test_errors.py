@@ -2,7 +2,7 @@
 
 import felix
 
-from harness import NAMESPACE, UNKNOWN, BrokerCase, numbered, wait_until
+from harness import NAMESPACE, UNKNOWN, BrokerCase, numbered, time_limit, wait_until
 
 
 class Tokens(BrokerCase):
@@ -55,7 +55,7 @@ class Tokens(BrokerCase):
         before = rejections()
         self.broker.admin("POST", "/v1/revocations", {"tenant": self.tenant, "subject": "revoked"})
         with self.assertRaises(felix.FelixError):
-            subscription.next_event(timeout=20)
+            subscription.next_event(timeout=time_limit(20))
         for attempt in (lambda: self.publish(client, stream, b"after"), lambda: self.client(token=token)):
             with self.assertRaisesRegex(felix.FelixError, "revoked"):
                 attempt()

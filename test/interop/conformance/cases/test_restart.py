@@ -5,7 +5,7 @@ import time
 
 import felix
 
-from harness import NAMESPACE, BrokerCase, numbered, wait_until
+from harness import NAMESPACE, BrokerCase, numbered, time_limit, wait_until
 
 # Longer than the client needs to detect a dead connection (6 s) and retry.
 NOTICE = 40.0
@@ -131,7 +131,7 @@ class Restart(BrokerCase):
         self.broker.start()
         wait_until(lambda: len(acked) > at_the_end + 200, "records are acked again", timeout=NOTICE)
         stop.set()
-        deadline = time.monotonic() + NOTICE
+        deadline = time.monotonic() + time_limit(NOTICE)
         for t in threads:
             if t is reading:
                 published.set()  # no more acks will arrive

@@ -5,7 +5,7 @@ import os
 
 import felix
 
-from harness import NAMESPACE, UNKNOWN, BrokerCase, numbered, wait_until
+from harness import NAMESPACE, UNKNOWN, BrokerCase, numbered, time_limit, wait_until
 
 _MASK = (1 << 64) - 1
 _VECTORS = os.path.join(os.path.dirname(__file__), "..", "..", "..", "..", "broker", "wire", "testdata", "wire-vectors.json")
@@ -73,7 +73,7 @@ class Shards(BrokerCase):
         with client.subscribe_sharded(self.tenant, NAMESPACE, stream, start=start, resume=resume) as merged:
             self.assertEqual(merged.shards, 4)
             for _ in range(count):
-                record = merged.next_event(timeout=20)
+                record = merged.next_event(timeout=time_limit(20))
                 self.assertIsInstance(record, felix.ShardRecord)
                 got[record.shard].append(bytes(record.event.payload))
                 self.shard_events[record.shard].append(record.event)
@@ -106,7 +106,7 @@ class Shards(BrokerCase):
         client, stream = self.client(), self.stream(shards=2)
         with client.subscribe_sharded(self.tenant, NAMESPACE, stream, start="latest") as merged:
             self.broker.cli("stream", "update", stream, "--shards", "4")
-            lost = merged.next_event(timeout=20)
+            lost = merged.next_event(timeout=time_limit(20))
         self.assertIsInstance(lost, felix.ShardLost)
         self.assertIn("shards were added", lost.error)
 

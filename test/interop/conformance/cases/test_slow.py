@@ -7,7 +7,7 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import NAMESPACE, BrokerCase, numbered, wait_until
+from harness import NAMESPACE, BrokerCase, numbered, time_limit, wait_until
 
 READER = """
 import json, sys, felix
@@ -121,6 +121,6 @@ class Stalled(BrokerCase):
             self.assertLess(end, count, "the publisher did not wait")
             self.assertFalse(done.done(), "the publisher did not wait")
             self.wake(frozen)
-            offsets = done.result(timeout=30)
+            offsets = done.result(timeout=time_limit(30))
         self.everything(frozen)
         self.assert_stored(client, stream, offsets, payloads)

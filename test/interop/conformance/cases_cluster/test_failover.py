@@ -5,7 +5,7 @@ import time
 
 import felix
 
-from harness import NAMESPACE, BrokerCase, numbered, wait_until
+from harness import NAMESPACE, BrokerCase, numbered, time_limit, wait_until
 
 # Longer than the client needs to detect a dead connection (6 s) and retry.
 NOTICE = 40.0
@@ -80,7 +80,7 @@ class Failover(BrokerCase):
         back = len(acked)
         wait_until(lambda: len(acked) > back + 200, lambda: f"records are acked after its return; {failed[-1:]}", timeout=NOTICE)
         stop.set()
-        deadline = time.monotonic() + NOTICE
+        deadline = time.monotonic() + time_limit(NOTICE)
         for t in threads:
             if t not in publishers:
                 published.set()  # no more acks will arrive

@@ -14,7 +14,7 @@ import urllib.request
 import felix
 
 from .ports import free_address
-from .wait import wait_until
+from .wait import time_limit, wait_until
 
 _running = set()
 _directories = []
@@ -122,7 +122,7 @@ class Broker:
     def terminate(self, timeout=20):
         """Sends SIGTERM and returns the exit status."""
         self.process.send_signal(signal.SIGTERM)
-        self.process.wait(timeout)
+        self.process.wait(time_limit(timeout))
         return self._reap()
 
     def _reap(self):
@@ -155,7 +155,7 @@ class Broker:
         """Runs `felix ARGS` against this broker and returns its output."""
         env = {**clean_environment(), "FELIX_CONTEXT": self.context_file}
         done = subprocess.run(
-            [self.binary, *args], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=timeout, env=env, check=False
+            [self.binary, *args], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=time_limit(timeout), env=env, check=False
         )
         if done.returncode:
             raise BrokerError(f"felix {' '.join(args)}: status {done.returncode}: {done.stderr}")
@@ -171,7 +171,7 @@ class Broker:
             headers={"Authorization": f"Bearer {self.context['token']}", "Content-Type": "application/json"},
         )
         try:
-            with urllib.request.urlopen(request, timeout=20) as answer:
+            with urllib.request.urlopen(request, timeout=time_limit(20)) as answer:
                 text = answer.read()
         except urllib.error.HTTPError as e:
             raise BrokerError(f"{method} {path}: {e.code}: {e.read().decode(errors='replace')}") from e
@@ -198,7 +198,7 @@ class Broker:
 
     def metric(self, name, at=None):
         """Returns the labels and value of each sample of a metric."""
-        with urllib.request.urlopen(f"http://{at or self.context['admin']}/metrics", timeout=20) as answer:
+        with urllib.request.urlopen(f"http://{at or self.context['admin']}/metrics", timeout=time_limit(20)) as answer:
             lines = answer.read().decode().splitlines()
         found = [line[len(name) :].rpartition(" ") for line in lines if line.startswith((name + "{", name + " "))]
         return [(labels, float(value)) for labels, _, value in found]

@@ -13,6 +13,7 @@ import felix
 
 from .broker import Broker, BrokerError
 from .cluster import Cluster
+from .wait import time_limit
 
 NAMESPACE = "default"
 UNKNOWN = "no-such-stream"
@@ -84,6 +85,7 @@ class BrokerCase(unittest.TestCase):
     def take(self, subscription, count, timeout=20.0):
         """Returns exactly the given number of events."""
         events = []
+        timeout = time_limit(timeout)
         deadline = time.monotonic() + timeout
         while len(events) < count:
             event = subscription.next_event(timeout=max(0.0, deadline - time.monotonic()))
@@ -97,7 +99,7 @@ class BrokerCase(unittest.TestCase):
 
     def take_to(self, subscription, offset, timeout=20.0):
         """Returns the events up to the given offset."""
-        deadline = time.monotonic() + timeout
+        deadline = time.monotonic() + time_limit(timeout)
         events = self.take(subscription, 1, timeout)
         while events[-1].offset < offset:
             events += self.take(subscription, 1, deadline - time.monotonic())

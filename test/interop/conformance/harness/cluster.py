@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from .broker import Broker, BrokerError, clean_environment, launch, read_context
 from .ports import reserve
-from .wait import wait_until
+from .wait import time_limit, wait_until
 
 BROKERS = 3
 # No broker of a shared cluster is killed, and a brief stall on a busy host must not cause an election, which would lose
@@ -243,7 +243,7 @@ class Member:
     def terminate(self, timeout=20):
         """Sends SIGTERM and returns the exit status."""
         self.process.send_signal(signal.SIGTERM)
-        self.process.wait(timeout)
+        self.process.wait(time_limit(timeout))
         return self._reap()
 
     _reap = Broker._reap

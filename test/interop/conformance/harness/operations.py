@@ -10,7 +10,7 @@ import felix
 
 from .apis import AsyncAPI, Handle, SyncAPI
 from .case import NAMESPACE, BrokerCase, numbered
-from .wait import wait_until
+from .wait import time_limit, wait_until
 
 PINNED_OPERATIONS = 44
 DELIVERY_LIMIT = 5
@@ -61,7 +61,7 @@ class Scenarios:
         with recovered(lambda: client.subscribe_sharded(*stream, start="earliest")) as events:
             missing = {*numbered(6), b"before", b"after"}
             while missing:
-                item = events.next_event(timeout=30)
+                item = events.next_event(timeout=time_limit(30))
                 self.case.assertIsNotNone(item, f"{missing} did not arrive")
                 if isinstance(item, felix.ShardRecord):
                     missing.discard(bytes(item.event.payload))
@@ -88,7 +88,7 @@ class Scenarios:
         """Checks the next changes and returns the offset that follows them."""
         got = []
         while len(got) < len(want):
-            item = watch.recv(timeout=30)
+            item = watch.recv(timeout=time_limit(30))
             if not isinstance(item, felix.CacheWatchShardMoved):
                 self.case.assertIsInstance(item, felix.CacheChange)
                 got.append(item)
