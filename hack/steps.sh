@@ -9,15 +9,30 @@ queue=() finished=() failed=()
 
 # host_cpu prints the CPU seconds that the host has used since it started.
 host_cpu() { awk -v hz="$(getconf CLK_TCK)" '/^cpu / { print int(($2 + $3 + $4 + $7 + $8) / hz) }' /proc/stat 2>/dev/null || echo 0; }
-cpu_at_start=$(host_cpu)
+# stolen_cpu prints the CPU seconds that a hypervisor has withheld from the host since it started.
+stolen_cpu() { awk -v hz="$(getconf CLK_TCK)" '/^cpu / { print int($9 / hz) }' /proc/stat 2>/dev/null || echo 0; }
+cpu_at_start=$(host_cpu) stolen_at_start=$(stolen_cpu)
 
 cleanup() {
 	local group
 	for group in "${groups[@]}"; do kill -KILL -- "-$group" 2>/dev/null || true; done
-	rm -rf "$logs"
+	rm -rf "$logs" ${memory_dir:+"$memory_dir"}
 }
+memory_dir=
 trap cleanup EXIT
 trap 'exit 143' INT TERM HUP
+
+# use_memory TMPFS GIB moves the temporary files of later steps to a directory in TMPFS, if that has GIB free and allows
+# programs to run. Brokers sync all the time. On a disk that costs CPU time, and a stalled disk makes their leaders resign.
+use_memory() {
+	local free_kib
+	free_kib=$(df -P -k "$1" 2>/dev/null | awk 'NR == 2 { print $4 }') || return 0
+	[ "$free_kib" -ge $(($2 << 20)) ] || return 0
+	memory_dir=$(mktemp -d "$1/felix.XXXX") || return 0
+	chmod 1777 "$memory_dir" # PostgreSQL runs as another user
+	install /dev/null "$memory_dir/program"
+	if [ -x "$memory_dir/program" ]; then export TMPDIR=$memory_dir; fi
+}
 
 # start NAME MINUTES COMMAND... starts a step in the background. timeout gives it a process group of its own.
 start() {
@@ -63,7 +78,11 @@ enqueue() {
 	idle) niceness=15 ;;
 	esac
 	queue+=("$1")
-	lanes[$1]=${2/clusters/busy}
+	case $2 in
+	clusters) lanes[$1]=busy ;;
+	last) lanes[$1]=alone ;;
+	*) lanes[$1]=$2 ;;
+	esac
 	commands[$1]=$(printf '%q ' start "$1" "$3" nice -n "$niceness" "${@:4}")
 }
 
@@ -79,11 +98,12 @@ is_free() {
 # A step that waits may also take the busy lane, which the busy steps ahead of it in the queue have then left.
 # Only an idle step can run beside one that runs alone.
 take_lane() {
+	[ "${lanes[$1]}" = idle ] || is_free alone || return 1
 	case ${lanes[$1]} in
 	idle) is_free idle ;;
-	alone) is_free alone && is_free busy && is_free waits ;;
-	busy) is_free alone && is_free busy ;;
-	waits) is_free alone && { is_free waits || { is_free busy && lanes[$1]=busy; }; } ;;
+	alone) is_free busy && is_free waits ;;
+	busy) is_free busy ;;
+	waits) is_free waits || { is_free busy && lanes[$1]=busy; } ;;
 	esac
 }
 
@@ -122,13 +142,14 @@ print_times() {
 	printf '%8d %8d  the whole host, including Kubernetes and its pods\n' $(($(host_cpu) - cpu_at_start)) "$SECONDS"
 }
 
-# print_causes LOG prints the failure messages of Go, Node.js and pytest, which long broker logs can follow. If there are
-# none, it prints the end of the log.
+# print_causes LOG prints the failure messages of Go, Node.js, pytest and the conformance cases, which long broker logs
+# can follow. If there are none, it prints the end of the log.
 print_causes() {
 	local go='^ +[a-z0-9_]+_test\.go:[0-9]+: |^goleak: |^.Goroutine [0-9]+ in state'
 	local node='^test at |^✖ .*ms\)$|^  [A-Za-z]*Error\b'
 	local pytest='^E   |^(FAILED|ERROR) '
-	if grep -a -E "$go|$node|$pytest" "$1" | awk '!seen[$0]++' | tail -n 40 | grep -a .; then
+	local conformance='^FAIL +[0-9.]+ s |^[A-Za-z_.]*Error: '
+	if grep -a -E "$go|$node|$pytest|$conformance" "$1" | awk '!seen[$0]++' | tail -n 40 | grep -a .; then
 		grep -a '^=== .* timed out$' "$1" || true
 	else
 		tail -n 10 "$1"
@@ -144,6 +165,7 @@ summary() {
 		grep -E '^(DONE [0-9]+ tests|[0-9]+ passed, [0-9]+ failed|ℹ (pass|fail) [0-9]+|controllers: [0-9.]+ %|--- FAIL|  from apply)' "$logs/$name" |
 			tail -n 6 | sed "s/^/$name: /" || true
 	done
+	echo "a hypervisor withheld $(($(stolen_cpu) - stolen_at_start)) CPU seconds"
 	for name in "${failed[@]}"; do
 		print_causes "$logs/$name" | cut -c 1-1000 | sed "s/^ */$name: /"
 	done

@@ -18,7 +18,7 @@ func TestShortRunsGoThroughTestkit(t *testing.T) {
 }
 
 func TestSuitesAreDeclaredOnce(t *testing.T) {
-	declaration, seen := regexp.MustCompile(`^([a-z0-9-]+) (busy|clusters|waits|alone|soak) [1-9]\d* \S`), map[string]bool{}
+	declaration, seen := regexp.MustCompile(`^([a-z0-9-]+) (busy|clusters|waits|alone|last|soak) [1-9]\d* \S`), map[string]bool{}
 	for line := range strings.SplitSeq(strings.TrimSpace(string(command(t, "hack/suite.sh", "--table"))), "\n") {
 		m := declaration.FindStringSubmatch(line)
 		if m == nil || seen[m[1]] {
@@ -54,17 +54,35 @@ func TestQueueRunsEveryStepAndReportsFailures(t *testing.T) {
 }
 
 func TestOnlyAnIdleStepRunsBesideOneThatRunsAlone(t *testing.T) {
-	out, err := runSteps(t, `
-		exclusive=(sh -c 'mkdir "$LOCK" && until [ -e "$LOCK.idle" ]; do sleep 0.1; done && sleep 0.2 && rmdir "$LOCK"')
-		shared=(sh -c 'sleep 0.1 && ! [ -e "$LOCK" ]')
-		enqueue first alone 1 "${exclusive[@]}"
-		enqueue busy busy 1 "${shared[@]}"
-		enqueue waits waits 1 "${shared[@]}"
-		enqueue second alone 1 "${exclusive[@]}"
-		enqueue idle idle 1 touch "$LOCK.idle"
-		run_queue`)
-	if err != nil {
-		t.Errorf("run the queue: got error %v and the output below, want no failure\n%s", err, out)
+	for kinds, want := range map[string]string{
+		"alone busy clusters waits last idle": "alone idle",
+		"last waits":                          "last",
+		"busy alone last":                     "busy",
+		"waits alone last":                    "waits",
+		"idle alone":                          "alone idle",
+		"clusters busy waits":                 "clusters waits",
+	} {
+		out, err := runSteps(t, `
+			for kind in `+kinds+`; do enqueue $kind $kind 1 true; done
+			start_queued
+			echo "started:" $(printf '%s\n' "${!groups[@]}" | sort)
+			run_queue`)
+		if err != nil || !strings.HasPrefix(out, "started: "+want+"\n") {
+			t.Errorf("start %s: got error %v and the output below, want to start %s first\n%s", kinds, err, want, out)
+		}
+	}
+}
+
+func TestTemporaryFilesMoveOnlyToAFileSystemWithSpace(t *testing.T) {
+	dir := t.TempDir()
+	for arguments, want := range map[string]bool{dir + " 0": true, dir + " 1000000000": false, dir + "/missing 0": false} {
+		out, err := runSteps(t, "use_memory "+arguments+"\nstep files 1 sh -c 'echo \"using $TMPDIR\"'")
+		if got := strings.Contains(out, "\nusing "+dir+"/"); err != nil || got != want {
+			t.Errorf("use_memory %s: got moved=%t, error %v and the output below, want moved=%t\n%s", arguments, got, err, want, out)
+		}
+		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+			t.Errorf("list the files after use_memory %s: got %v and error %v, want none", arguments, left, err)
+		}
 	}
 }
 
@@ -74,6 +92,7 @@ func TestSummaryEndsWithTheCauseOfAFailure(t *testing.T) {
 		{"1", `echo "    a_test.go:7: got 1, want 2"` + brokerLog, "a_test.go:7: got 1, want 2"},
 		{"1", `printf "✖ a page loads (5.1ms)\n  Error: no response\n"` + brokerLog, "✖ a page loads (5.1ms)\nbroken: Error: no response"},
 		{"1", `echo "FAILED test_a.py::test_b - assert 1 == 2"` + brokerLog, "FAILED test_a.py::test_b - assert 1 == 2"},
+		{"1", `printf "FAIL  3.2 s  cluster a.B.test_c\nAssertionError: late\n"` + brokerLog, "FAIL  3.2 s  cluster a.B.test_c\nbroken: AssertionError: late"},
 		{"1", `echo "npm: not found"; exit 1`, "npm: not found"},
 		{"0.03", "printf ...; sleep 60", "=== broken timed out"},
 	} {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# suite: compat clusters 40 APIs, stored data and cluster upgrades of the released commits
+# suite: compat last 40 APIs, stored data and cluster upgrades of the released commits
 # suite: clients-upgrade soak 30 The Python and Rust clients against mixed-version clusters
 set -euo pipefail
 : "${SUITE:?run this with make suite}"
