@@ -22,12 +22,14 @@ memory_dir=
 trap cleanup EXIT
 trap 'exit 143' INT TERM HUP
 
-# use_memory TMPFS GIB moves the temporary files of later steps to a directory in TMPFS, if that has GIB free and allows
-# programs to run. Brokers sync all the time. On a disk that costs CPU time, and a stalled disk makes their leaders resign.
+# use_memory TMPFS GIB moves the temporary files of later steps to a directory in TMPFS. It does nothing unless TMPFS has
+# GIB free and allows programs to run, and the host has twice that much memory available.
+# Brokers sync all the time. On a disk that costs CPU time, and a stalled disk makes their leaders resign.
 use_memory() {
-	local free_kib
+	local want_kib=$(($2 << 20)) free_kib available_kib
 	free_kib=$(df -P -k "$1" 2>/dev/null | awk 'NR == 2 { print $4 }') || return 0
-	[ "$free_kib" -ge $(($2 << 20)) ] || return 0
+	available_kib=$(awk '/^MemAvailable:/ { print $2 }' /proc/meminfo 2>/dev/null) || return 0
+	((free_kib >= want_kib && available_kib >= 2 * want_kib)) || return 0
 	memory_dir=$(mktemp -d "$1/felix.XXXX") || return 0
 	chmod 1777 "$memory_dir" # PostgreSQL runs as another user
 	install /dev/null "$memory_dir/program"

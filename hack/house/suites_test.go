@@ -28,6 +28,16 @@ func TestSuitesAreDeclaredOnce(t *testing.T) {
 	}
 }
 
+func TestSuitesThatRunAloneAreAtTheEndsOfTheQueue(t *testing.T) {
+	var kinds string
+	for line := range strings.Lines(string(command(t, "hack/suite.sh", "--table"))) {
+		kinds += strings.Fields(line)[1] + " "
+	}
+	if want := regexp.MustCompile(`^(alone )+((busy|clusters|waits|soak) )+(last )+$`); !want.MatchString(kinds) {
+		t.Errorf("list the kinds of the suites: got %q, want %s", kinds, want)
+	}
+}
+
 // runSteps runs commands of the step runner and its summary. LOCK is a path that the steps can create.
 func runSteps(t *testing.T, script string) (output string, err error) {
 	t.Helper()

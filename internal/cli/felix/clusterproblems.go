@@ -39,8 +39,9 @@ func clusterProblems(st *admin.ClusterStatus) admin.ProblemList {
 	list := st.ListProblems(problem.Hosts, time.Now())
 	lacksCatalog := len(st.Brokers) == 0 && st.Problem != ""
 	if lacksCatalog && len(list.Problems) == 0 {
-		facts := &problem.Facts{Self: st.Asked, NoLeader: st.Problem}
-		facts.EnsureRunning(st.Asked)
+		// Facts.NoLeader stays unset, because only time tells a lost majority from an ordinary start.
+		facts := &problem.Facts{Self: st.Asked}
+		facts.EnsureRunning(st.Asked).Because = []string{st.Problem}
 		list.Problems = problem.Find(facts).Snapshot().Problems
 	}
 	return list

@@ -40,13 +40,13 @@ and 4 more with the same reasons
 
 // The broker lists these problems only after a delay, and its tables are empty until then.
 func TestClusterStatusWithoutACatalogIsNotHealthy(t *testing.T) {
-	for report, want := range map[string]string{
-		"the metadata group has no majority as seen from broker a: it has reached no leader": "critical: no_majority",
-		"this broker has not joined the cluster yet":                                         "warning: broker_not_ready",
+	for _, report := range []string{
+		"the metadata group has no majority as seen from broker a: it has reached no leader",
+		"this broker has not joined the cluster yet",
 	} {
 		st := admin.ClusterStatus{Asked: "a", Problem: report, Problems: []admin.Problem{}}
-		out, _ := newFakeAdmin(t, st).run(t, 1, "cluster", "status", "--check")
-		wantContains(t, out, "cluster unknown, ", want)
+		out, errs := newFakeAdmin(t, st).run(t, 1, "cluster", "status", "--check")
+		wantContains(t, out+errs, "cluster unknown, ", "warning: broker_not_ready", report, "found 1 problem\n")
 	}
 }
 
@@ -54,7 +54,7 @@ func TestClusterStatusDuringAnElectionDoesNotEndWithNoProblems(t *testing.T) {
 	st := healthyCluster()
 	st.Problems, st.Groups[0].Leader = []admin.Problem{}, ""
 	out, _ := newFakeAdmin(t, st).run(t, 0, "cluster", "status", "--check")
-	if want := "\nno leader in 1 group; that is listed as a problem if it lasts\n"; !strings.HasSuffix(out, want) {
+	if want := "\nno leader in 1 group; that becomes a problem after 15 s\n"; !strings.HasSuffix(out, want) {
 		t.Errorf("cluster status: got\n%s\nwant the ending %q", out, want)
 	}
 }

@@ -127,7 +127,7 @@ func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 		fmt.Fprintln(w)
 	}
 	if n := leaderlessGroups(st); n > 0 && len(st.Problems) == 0 {
-		_, err := fmt.Fprintln(w, style.Warn("no leader in "+term.Plural(n, "group")+"; that is listed as a problem if it lasts"))
+		_, err := fmt.Fprintln(w, style.Warn("no leader in "+term.Plural(n, "group")+"; that becomes a problem after 15 s"))
 		return err
 	}
 	return clusterops.PrintProblems(w, admin.ProblemList{Problems: st.Problems, Omitted: st.ProblemsOmitted}, style)

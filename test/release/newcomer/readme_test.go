@@ -52,7 +52,7 @@ func TestOmittedCommandRunsInCI(t *testing.T) {
 	if _, err := OmitCommand(pathBlocks(t, readme, Laptop), omittedCommand); err != nil {
 		t.Error(err)
 	}
-	if step := regexp.MustCompile(`(?m)^step [a-z]+ [0-9]+ ` + omittedCommand + `$`); !step.MatchString(readFile(t, ".ci/run")) {
+	if step := regexp.MustCompile(`(?m)^step [a-z]+ [0-9]+ (\S+ )?` + omittedCommand + `$`); !step.MatchString(readFile(t, ".ci/run")) {
 		t.Errorf(".ci/run has no step that runs %q", omittedCommand)
 	}
 }

@@ -125,7 +125,7 @@ class Connect(BrokerCase):
         self.publish(self.client(), stream, b"x")
         done = self.other_process(
             "s = c.subscribe(o['tenant_id'], 'default', sys.argv[2], start='earliest')\n"
-            "print(s.next_event(timeout=20).offset, flush=True)\n"
+            f"print(s.next_event(timeout={time_limit(20)}).offset, flush=True)\n"
             "os.kill(os.getpid(), 9)\n",
             stream,
         )

@@ -2,7 +2,7 @@
 
 import felix
 
-from harness import NAMESPACE, BrokerCase, numbered, wait_until
+from harness import NAMESPACE, BrokerCase, numbered, time_limit, wait_until
 
 
 class Start(BrokerCase):
@@ -122,7 +122,7 @@ class End(BrokerCase):
         self.expect(subscription, 0, payloads[:1])
         self.broker.delete(NAMESPACE, stream)
         self.expect(subscription, 1, payloads[1:])
-        self.assertIsNone(subscription.next_event(timeout=20))
+        self.assertIsNone(subscription.next_event(timeout=time_limit(20)))
         self.assertTrue(subscription.closed)
         with self.refused(felix.NotFoundError, "not_found"):
             self.publish(client, stream, b"x")

@@ -102,6 +102,7 @@ class BrokerCase(unittest.TestCase):
         deadline = time.monotonic() + time_limit(timeout)
         events = self.take(subscription, 1, timeout)
         while events[-1].offset < offset:
+            self.assertLess(time.monotonic(), deadline, f"read to offset {offset}: got only to {events[-1].offset}")
             events += self.take(subscription, 1, deadline - time.monotonic())
         return events
 
