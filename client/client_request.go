@@ -67,7 +67,7 @@ func (r *shardRequest) connect(ctx context.Context, addr string) (*conn, error) 
 	}
 	ctx, cancel := context.WithDeadlineCause(ctx, r.deadline, errRequestTimeout)
 	defer cancel()
-	return r.client.pool.Get(ctx, addr, false)
+	return r.client.pool.GetForRequest(ctx, addr)
 }
 
 func (r *shardRequest) attempt(ctx context.Context) (wire.Message, error) {

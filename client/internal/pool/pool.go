@@ -146,6 +146,40 @@ func (p *Pool[C]) Get(ctx context.Context, target string, slot bool) (C, error) 
 	return p.get(ctx, target, noSlot)
 }
 
+// GetForRequest is like Get without a slot. If target is unreachable and another connection can proxy the request, it
+// fails at once even for a configured address. Otherwise every request would first wait for a dial.
+func (p *Pool[C]) GetForRequest(ctx context.Context, target string) (C, error) {
+	if err := p.bypass(target); err != nil {
+		var none C
+		return none, err
+	}
+	return p.get(ctx, target, noSlot)
+}
+
+// bypass returns the last dial error if target is unreachable and only other brokers are connected. It then also dials
+// target in the background, so that later requests notice its return.
+func (p *Pool[C]) bypass(target string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed || !p.reachability.isUnreachable(target, time.Now()) {
+		return nil
+	}
+	_, direct := p.pick(target, noSlot)
+	_, proxy := p.pick("", noSlot)
+	if direct || !proxy {
+		return nil
+	}
+	if p.dials[target] == nil {
+		p.dial(target)
+	}
+	return p.lastDialError(target)
+}
+
+// lastDialError returns the reason that target is unreachable. The caller holds mu.
+func (p *Pool[C]) lastDialError(target string) error {
+	return cmp.Or(p.reachability.byAddr[target].err, p.noResponseError(target))
+}
+
 // GetForPublishing is like Get, but reserves a publish slot, which the caller must return with ReleasePublishing.
 // If another connection cannot be opened, as at a connection limit, it exceeds the slots of an existing one.
 func (p *Pool[C]) GetForPublishing(ctx context.Context, target string) (C, error) {
@@ -185,7 +219,7 @@ func (p *Pool[C]) get(ctx context.Context, target string, slot slotKind) (C, err
 			d = p.dial(target)
 		}
 		if p.addresses.isLearned(target) && p.reachability.isUnreachable(target, time.Now()) {
-			err := cmp.Or(p.reachability.byAddr[target].err, p.noResponseError(target))
+			err := p.lastDialError(target)
 			p.mu.Unlock()
 			return none, err
 		}

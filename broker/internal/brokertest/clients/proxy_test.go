@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"felix.dev/felix/broker"
 	"felix.dev/felix/broker/admin"
@@ -238,6 +239,36 @@ func TestProxiedSubscriberReturnsToTheLeader(t *testing.T) {
 			other := c.client()
 			c.subscribe(other, "s", 0) // never read, so it cannot switch
 			return slices.ContainsFunc(other.Connections(), func(i client.Info) bool { return i.Addr == c.b.Config.Advertise && i.Subscriptions == 1 })
+		})
+	})
+}
+
+func TestRequestsDoNotWaitForAnUnreachableConfiguredLeader(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, stream := newHiddenCluster(t), client.Stream{Namespace: "default", Name: "s"}
+		c.create("s", "Quorum", 1)
+		c.lead(c.z)
+		leader := c.z.Config.Advertise
+		through := c.a.Client(func(cfg *client.Config) { cfg.Addrs, cfg.Transport = []string{c.addr, leader}, client.TransportAuto })
+		read := func() {
+			_, _, err := through.Read(brokertest.Bounded(t), stream, client.ReadConfig{})
+			testkit.Must(t, err)
+		}
+		read()
+
+		began := time.Now()
+		for range 10 {
+			read()
+		}
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("ten reads through the proxy: took %v, want less than a second", took)
+		}
+
+		testkit.ForwardTCP(t, c.Net.Host(balancer), leader, c.z.Config.Listen)
+		testkit.Eventually(t, "the client connects to the leader", func() bool {
+			read()
+			return slices.ContainsFunc(through.Connections(), func(i client.Info) bool { return i.Addr == leader })
 		})
 	})
 }
