@@ -53,7 +53,7 @@ type Streams struct {
 // missing.
 func (a Streams) requireCatalog() error {
 	if a.Loading != nil && a.Loading() {
-		return unavailableError("the broker is starting and has not loaded its streams yet")
+		return unavailableError("the broker is starting and has not loaded its streams yet; if that lasts, 'felix cluster status' shows the cause")
 	}
 	return nil
 }
