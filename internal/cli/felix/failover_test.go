@@ -122,6 +122,21 @@ func TestSubTimeoutDoesNotShowAnUnavailableShardAsEmpty(t *testing.T) {
 	})
 }
 
+// The first poll waits a second for the dial of the leader, and then goes through another broker.
+func TestGroupTimeoutLeavesNoBacklogBehindAnUnreachableLeader(t *testing.T) {
+	testkit.Long(t)
+	testkit.Simulate(t, func(t *testing.T) {
+		c, s := simcluster.Start(t, 3), client.Stream{Namespace: "default", Name: "s"}
+		runSimCommand(t, c, "stream create s --durability Quorum", 0)
+		leader := groupLeaders(t, c, c.Nodes()[0].Client().Group(s, "g"), client.GroupConfig{})[0]
+		runSimCommand(t, c, "pub s a b c", 0)
+		c.Net.Cut(simcluster.ClientHost, leader.Name)
+		follower := c.Nodes()[(slices.Index(c.Nodes(), leader)+1)%3]
+		sub := startSimCommand(t, c, simcluster.ClientHost, "sub s --group g --timeout 500ms --addr "+follower.Config.Listen)
+		sub.expect(t, time.Minute, 0, "a\nb\nc\n")
+	})
+}
+
 func TestKafkaGroupIsDescribedWithItsLostRecords(t *testing.T) {
 	group := &admin.ConsumerGroup{Shards: []admin.ConsumerGroupShard{{Committed: 9, Tail: 9, Lost: 7}}}
 	for format, want := range map[string]string{"table": `LOST *\n.* 7 *\n`, "json": `"lost": ?7`} {
