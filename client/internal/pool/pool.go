@@ -165,8 +165,8 @@ func (p *Pool[C]) bypass(target string) error {
 		return nil
 	}
 	_, direct := p.pick(target, noSlot)
-	_, proxy := p.pick("", noSlot)
-	if direct || !proxy {
+	proxy, connected := p.pick("", noSlot)
+	if direct || !connected || !proxy.base().CanProxy {
 		return nil
 	}
 	if p.dials[target] == nil {

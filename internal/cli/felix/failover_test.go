@@ -125,16 +125,18 @@ func TestSubTimeoutDoesNotShowAnUnavailableShardAsEmpty(t *testing.T) {
 // The first poll waits a second for the dial of the leader, and then goes through another broker.
 func TestGroupTimeoutLeavesNoBacklogBehindAnUnreachableLeader(t *testing.T) {
 	testkit.Long(t)
-	testkit.Simulate(t, func(t *testing.T) {
-		c, s := simcluster.Start(t, 3), client.Stream{Namespace: "default", Name: "s"}
-		runSimCommand(t, c, "stream create s --durability Quorum", 0)
-		leader := groupLeaders(t, c, c.Nodes()[0].Client().Group(s, "g"), client.GroupConfig{})[0]
-		runSimCommand(t, c, "pub s a b c", 0)
-		c.Net.Cut(simcluster.ClientHost, leader.Name)
-		follower := c.Nodes()[(slices.Index(c.Nodes(), leader)+1)%3]
-		sub := startSimCommand(t, c, simcluster.ClientHost, "sub s --group g --timeout 500ms --addr "+follower.Config.Listen)
-		sub.expect(t, time.Minute, 0, "a\nb\nc\n")
-	})
+	for _, shards := range []int{1, 3} { // with three, the other shards deliver before the timeout
+		testkit.Simulate(t, func(t *testing.T) {
+			c, s := simcluster.Start(t, 3), client.Stream{Namespace: "default", Name: "s"}
+			runSimCommand(t, c, fmt.Sprint("stream create s --durability Quorum --shards ", shards), 0)
+			leader := groupLeaders(t, c, c.Nodes()[0].Client().Group(s, "g"), client.GroupConfig{})[0]
+			runSimCommand(t, c, "pub s --key-separator = a=1 b=1 c=1 d=1 e=1 f=1 g=1 h=1 i=1 j=1", 0)
+			c.Net.Cut(simcluster.ClientHost, leader.Name)
+			follower := c.Nodes()[(slices.Index(c.Nodes(), leader)+1)%3]
+			sub := startSimCommand(t, c, simcluster.ClientHost, "sub s --group g --timeout 500ms --addr "+follower.Config.Listen)
+			sub.expect(t, time.Minute, 0, strings.Repeat("1\n", 10), "trying once more")
+		})
+	}
 }
 
 func TestKafkaGroupIsDescribedWithItsLostRecords(t *testing.T) {

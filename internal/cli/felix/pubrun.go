@@ -189,7 +189,7 @@ func (t *pubRun) failure() error {
 	if t.ackedLater > 0 {
 		later = fmt.Sprintf(" (%s stored)", term.Plural(t.ackedLater, "later record"))
 	}
-	return fmt.Errorf("%s not acknowledged, starting at %s%s, and any remaining input was not sent: %w", term.Plural(t.failed, "record"), t.firstErrLocation, later, t.firstErr)
+	return fmt.Errorf("stopped reading the input with %s not acknowledged, starting at %s%s: %w", term.Plural(t.failed, "record"), t.firstErrLocation, later, t.firstErr)
 }
 
 func (t *pubRun) summary(stream client.Stream, o *pubOptions) string {

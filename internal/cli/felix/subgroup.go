@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
-	"golang.org/x/sync/errgroup"
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
@@ -62,53 +61,25 @@ func isPipeOrSocket(w io.Writer) bool {
 	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
 }
 
+// errOpenedLate reports that --timeout expired before every shard was open, although all are available now.
+var errOpenedLate = errors.New("a shard opened late")
+
 // consume prints a group's records, and acknowledges each after it has reached standard output. With a command, it
 // runs the command instead, and acknowledges the record if the command succeeds.
 //
-// Scripts drain a group with --timeout, which can also expire while a poll waits for a failed leader. If records are
-// waiting then, the timeout starts again. It does so only once without a delivery, so that the command ends.
+// Scripts drain a group with --timeout, which can expire while the first poll still waits for a failed leader. The
+// command then tries once more, so that it does not succeed without having read that shard.
 func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) error {
-	for first := true; ; first = false {
-		var round consumeRound
-		if err := r.consumeOnce(ctx, c, shards, &round); err != nil {
-			return err
-		}
-		mayRepeat := round.timedOut && (first || round.delivered.Load())
-		if !mayRepeat || !r.hasWaitingRecords(ctx, c, uint32(shards)) {
-			return nil
-		}
+	err := r.consumeOnce(ctx, c, shards, true)
+	if errors.Is(err, errOpenedLate) {
+		r.notice("trying once more")
+		return r.consumeOnce(ctx, c, shards, false)
 	}
+	return err
 }
 
-// consumeRound is the outcome of consumeOnce.
-type consumeRound struct {
-	delivered atomic.Bool
-	timedOut  bool
-}
-
-// hasWaitingRecords reports whether a shard has records that a poll could claim. It ignores shards that do not respond.
-func (r *subRun) hasWaitingRecords(ctx context.Context, c *client.Client, shards uint32) bool {
-	ctx, cancel := context.WithTimeout(ctx, shardProbeTimeout)
-	defer cancel()
-	var probes errgroup.Group
-	probes.SetLimit(maxShardProbes)
-	var found atomic.Bool
-	for shard := range shards {
-		probes.Go(func() error {
-			info, err := c.Group(r.stream, r.opts.group).Describe(ctx, shard)
-			if err == nil && !info.Held && info.Lag > info.InFlight+info.Waiting {
-				found.Store(true)
-				cancel()
-			}
-			return nil
-		})
-	}
-	_ = probes.Wait() // the probes return no errors
-	return found.Load()
-}
-
-// consumeOnce consumes until the command ends or --timeout expires.
-func (r *subRun) consumeOnce(ctx context.Context, c *client.Client, shards int, round *consumeRound) error {
+// consumeOnce implements consume. It returns errOpenedLate only if mayRepeat is set.
+func (r *subRun) consumeOnce(ctx context.Context, c *client.Client, shards int, mayRepeat bool) error {
 	began := time.Now()
 	ctx, end := r.withIdleTimeout(ctx)
 	defer end(nil)
@@ -133,10 +104,13 @@ func (r *subRun) consumeOnce(ctx context.Context, c *client.Client, shards int, 
 			"if the stream is compacted, deletions may be missing, so discard the shard's keys and seek to the start", term.Plural(records, "record"), shard)
 	}
 	var ready atomic.Int64 // number of shards that have been polled successfully
+	var delivered atomic.Bool
 	cfg.OnReady = func(uint32) {
-		expired := r.opts.timeout > 0 && !round.delivered.Load() && time.Since(began) >= r.opts.timeout
+		expired := r.opts.timeout > 0 && !delivered.Load() && time.Since(began) >= r.opts.timeout
 		if expired { // the timer's callback may not have run yet
 			end(errIdle)
+		}
+		if ctx.Err() != nil { // the shard will not be polled for records
 			return
 		}
 		ready.Add(1)
@@ -153,7 +127,7 @@ func (r *subRun) consumeOnce(ctx context.Context, c *client.Client, shards int, 
 		}()
 	}
 	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(claim context.Context, d client.Delivery) error {
-		round.delivered.Store(true)
+		delivered.Store(true)
 		r.reportRemoved(ctx, c, &d)
 		var err error
 		if len(r.opts.command) > 0 {
@@ -187,8 +161,10 @@ func (r *subRun) consumeOnce(ctx context.Context, c *client.Client, shards int, 
 		if err := r.notOpenedError(ctx, what); err != nil {
 			return err
 		}
+		if mayRepeat && errors.Is(context.Cause(ctx), errIdle) {
+			return errOpenedLate
+		}
 	}
-	round.timedOut = stopped == nil && errors.Is(context.Cause(ctx), errIdle)
 	return r.classifyEnd(ctx, cmp.Or(stopped, ctx.Err()))
 }
 

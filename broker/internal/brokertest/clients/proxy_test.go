@@ -265,6 +265,7 @@ func TestRequestsDoNotWaitForAnUnreachableConfiguredLeader(t *testing.T) {
 			t.Errorf("ten reads through the proxy: took %v, want less than a second", took)
 		}
 
+		time.Sleep(2 * client.DefaultDialTimeout) // so that only a new dial can connect
 		testkit.ForwardTCP(t, c.Net.Host(balancer), leader, c.z.Config.Listen)
 		testkit.Eventually(t, "the client connects to the leader", func() bool {
 			read()
