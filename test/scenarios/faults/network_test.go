@@ -323,9 +323,14 @@ func TestBacklogDoesNotStarveLiveSubscriptions(t *testing.T) {
 	var took []time.Duration
 	for i := range rounds {
 		at, begin := past.Load(), time.Now()
+		var publishing errgroup.Group // in sequence, the round trips of the publishes would be most of the delay
 		for k, p := range publishers {
-			publish(t, p, uint32(k), i, 1, 100)
+			publishing.Go(func() error {
+				_, err := tryPublish(ctx, p, uint32(k), i, 1, 100)
+				return err
+			})
 		}
+		testkit.Must(t, publishing.Wait())
 		for _, r := range readers {
 			if err := r.until(ctx, i+1); err != nil {
 				t.Fatal(err)
